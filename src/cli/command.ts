@@ -47,7 +47,7 @@ export interface CommandDeclaration extends Declaration {
 }
 
 /** Subcommands that a feature adds to a command declared elsewhere. `define` receives that command. */
-export interface CommandExtension extends Declaration {
+interface CommandExtension extends Declaration {
   readonly extends: string;
 }
 

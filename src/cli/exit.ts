@@ -62,7 +62,7 @@ export class ExplainedInterruption extends FlotillaError {
   }
 }
 
-/** After Ctrl-C, says what the cluster was already asked for, because it goes on with that. */
+/** After Ctrl-C, reports what was already requested, because the cluster continues with it. */
 export async function tellOnInterrupt<T>(asked: string, work: Promise<T>): Promise<T> {
   try {
     return await work;

@@ -13,7 +13,7 @@ export interface Pending<Result> {
   readonly progress?: string | undefined;
   /** The timeout starts again whenever this changes. */
   readonly stage?: string;
-  /** Throws, or gives the result, when the timeout has expired. */
+  /** Called when the timeout has expired. It throws, or returns the result. */
   readonly onTimeout?: () => Result;
 }
 
@@ -43,7 +43,7 @@ export async function follow<Result>(
 
 const AGAIN_MS = 1_000;
 
-/** Begins a stream again whenever it ends, until Ctrl-C. A member that is away or has no leader may be back soon. */
+/** Reopens a stream whenever it ends, until Ctrl-C. A member that is down or has no leader may recover soon. */
 export async function keepFollowing(
   signal: AbortSignal,
   follow: () => Promise<void>,
@@ -62,7 +62,10 @@ export async function keepFollowing(
   }
 }
 
-/** Follows events after this id until Ctrl-C. `onGap` is told when some are lost, and `onLost` once for each lost connection. */
+/**
+ * Follows events after this ID until Ctrl-C. Calls `onGap` when events were missed, and `onLost` once for each lost
+ * connection.
+ */
 export function followEvents(
   client: Client,
   signal: AbortSignal,

@@ -29,10 +29,10 @@ function createProgram(): Command {
     .addHelpText("after", environmentHelp)
     .showSuggestionAfterError()
     .exitOverride()
-    .configureOutput({ outputError: (text, write) => write(inOurWords(text)) })
+    .configureOutput({ outputError: (text, write) => write(formatUsageError(text)) })
     .hook("preAction", (_, command) => {
       setDebugging(command.optsWithGlobals<GlobalOptions>().debug ?? false);
-      isOnlyRead = chosen?.isEndless ?? false;
+      endsWithOutput = chosen?.isEndless ?? false;
       const { isLocal = [] } = chosen ?? {};
       if (isLocal !== true && !isLocal.includes(command.name())) applyContext(program);
     });
@@ -40,7 +40,7 @@ function createProgram(): Command {
 }
 
 /** Rewrites commander's `error: ...\n(Did you mean start?)` like our other errors. */
-function inOurWords(text: string): string {
+function formatUsageError(text: string): string {
   const ours = text
     .replace(/^error: /, "Error: ")
     .replace(/missing required argument '(.*)'/, "no $1 given")
@@ -57,7 +57,7 @@ const valuedOf = (command: Command): Set<string> =>
       .flatMap(({ long, short }) => [long, short ?? ""] as string[]),
   );
 
-/** Registers the verb that the arguments name. Returns the arguments in commander's spelling. */
+/** Registers the command that the arguments name. Returns the arguments in commander's spelling. */
 async function prepare(program: Command, given: readonly string[]): Promise<string[]> {
   const valued = valuedOf(program);
   const index = commandIndex(given, valued);
@@ -75,7 +75,7 @@ async function prepare(program: Command, given: readonly string[]): Promise<stri
   return fromGo([...given.slice(0, index), chosen.name, ...ours]);
 }
 
-/** Handles a command line without a verb: --version, or an overview that loads no verb. */
+/** Handles a command line without a command: --version, or an overview that loads no command. */
 async function overview(
   program: Command,
   declared: readonly CommandDeclaration[],
@@ -93,8 +93,11 @@ async function overview(
   return args.length === 0 ? ["--help"] : args;
 }
 
-/** Ctrl-C is the normal end of verbs such as `journal --follow`. An interruption with a hint is an error, because work goes on. */
-const isEndOfLooking = (error: unknown): boolean =>
+/**
+ * Ctrl-C is the normal end of commands such as `journal --follow`. An interruption with a hint is an error, because work
+ * continues.
+ */
+const isNormalInterruption = (error: unknown): boolean =>
   error instanceof FlotillaError && error.code === "interrupted" && error.hint === undefined;
 
 /** Runs one command line and gives the exit status. */
@@ -105,7 +108,7 @@ async function run(given: string[]): Promise<number> {
     return Number(process.exitCode ?? exitCodes.ok);
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? exitCodes.ok : exitCodes.usage;
-    if (!isEndOfLooking(error)) tellError(error);
+    if (!isNormalInterruption(error)) tellError(error);
     return exitCodeOf(error);
   } finally {
     runExitHooks();
@@ -114,12 +117,12 @@ async function run(given: string[]): Promise<number> {
 }
 
 /** Whether the command ends when its output is closed. */
-let isOnlyRead = false;
+let endsWithOutput = false;
 // `flotillactl start a b | head -1` closes the pipe early. That is no error, and b must still start.
 for (const stream of [process.stdout, process.stderr])
   stream.on("error", (error: NodeJS.ErrnoException) => {
     if (error.code !== "EPIPE") process.exit(exitCodes.failed);
-    if (isOnlyRead) process.exit(exitCodes.ok);
+    if (endsWithOutput) process.exit(exitCodes.ok);
   });
 enableFeatures(features);
 process.exitCode = await run(process.argv.slice(2));

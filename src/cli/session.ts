@@ -12,7 +12,7 @@ import type { GlobalOptions } from "./arguments/global-options.ts";
 import { usageError } from "./exit.ts";
 import { debug, tell } from "./output/terminal.ts";
 
-/** What a verb works with: the cluster's API, time, and the user's Ctrl-C. */
+/** The context of a command: the API client, the clock, and the user's Ctrl-C. */
 export interface Session {
   readonly client: Client;
   readonly clock: Clock;

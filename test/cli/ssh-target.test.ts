@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { UnitView } from "../../src/api/contract/unit.ts";
-import { chooseTarget, type Wish } from "../../src/cli/commands/ssh.ts";
+import { chooseTarget, type TargetArguments } from "../../src/cli/commands/ssh.ts";
 import { machines } from "./fake-cluster.ts";
 
 const unit = (name: string, on: readonly number[], isGlobal = false) => {
@@ -23,8 +23,8 @@ const units = [
   unit("idle.service", []),
   unit("m1.service", [2]),
 ];
-const choose = (wish: Wish) => chooseTarget(wish, machines, units).metadata["host"];
-const refusal = (wish: Wish) => {
+const choose = (wish: TargetArguments) => chooseTarget(wish, machines, units).metadata["host"];
+const refusal = (wish: TargetArguments) => {
   try {
     return choose(wish);
   } catch (error) {

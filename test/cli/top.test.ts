@@ -45,7 +45,7 @@ test("what needs attention comes first, and every machine and unit has a line", 
     text,
     /^12:00:10 {2}Needs attention: 1\n3 machines, 2 units, 0 members, leader 172\.21\.8\.11\n! db\.service failed on/,
   );
-  assert.is(lines[0].standing, "trouble");
+  assert.is(lines[0].condition, "trouble");
   assert.ok(text.indexOf("\ndb.service") < text.indexOf("\napp.service"));
   assert.match(
     textOf(drawCluster(clusterOf([unit("app.service")]), [], frame)),

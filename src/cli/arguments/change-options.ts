@@ -1,6 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 
-/** How long the verbs that change units wait for the result. */
+/** How long the commands that change units wait for the result. */
 export interface WaitOptions {
   readonly block: boolean;
   readonly blockAttempts?: number;
@@ -12,7 +12,7 @@ const blockAttemptMs = 2000;
 /** Longer than systemd's own start and stop timeouts (90 s each) one after the other. */
 const defaultTimeoutMs = 300_000;
 
-/** Verbs that place units. */
+/** Commands that place units. */
 const placing = ["load", "start", "restart", "scale"];
 
 export function addWaitOptions(command: Command): Command {
@@ -33,7 +33,7 @@ export function timeoutMsOf({ timeout, blockAttempts }: Omit<WaitOptions, "block
   return blockAttempts === undefined ? defaultTimeoutMs : blockAttempts * blockAttemptMs;
 }
 
-/** With an explicit time limit the verb also waits for a machine that can take the unit. */
+/** With an explicit time limit the command also waits for a machine that can take the unit. */
 export function isPatient({ timeout, blockAttempts }: WaitOptions): boolean {
   return timeout !== undefined || blockAttempts !== undefined;
 }

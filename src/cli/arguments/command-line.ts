@@ -40,7 +40,7 @@ export const isGiven = (args: readonly string[], names: readonly string[]): bool
 
 /**
  * Keeps the options of a remote command from being read as ours: `ssh MACHINE ls -l`. The command begins with the second word,
- * or with the first one if --machine or --unit is given. `args` are the words after the verb.
+ * or with the first one if --machine or --unit is given. `args` are the words after the command.
  */
 export function guardRemoteCommand(args: readonly string[], valued: Valued): string[] {
   const words = operands(args, valued);

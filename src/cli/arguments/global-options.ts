@@ -3,7 +3,7 @@ import { LOCAL_SOCKET } from "../../api/client/endpoint.ts";
 import { deprecatedOptions } from "../../compat/commands/fleetctl.ts";
 import { usageError } from "../exit.ts";
 
-/** The options of every verb, under commander's names. */
+/** The options of every command, under commander's names. */
 export interface GlobalOptions {
   readonly endpoint: string;
   readonly cluster?: string;
@@ -14,7 +14,7 @@ export interface GlobalOptions {
   readonly tokenFile?: string;
   readonly requestTimeout?: number;
   readonly tunnel?: string;
-  /** Where this host reaches machines, by their address in the cluster. Only the saved connection settings have it. */
+  /** The addresses at which this host reaches machines, by their address in the cluster. Set only by a saved context. */
   readonly publicAddresses?: Readonly<Record<string, string>>;
   readonly sshUsername?: string;
   readonly sshTimeout: number;

@@ -7,9 +7,9 @@ import { debug, print } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
 
 /** How long completion waits for names, in seconds. */
-const patienceS = 2;
+const timeoutS = 2;
 
-/** The scripts of `flotillactl completion` call this verb. It prints the completions of the last word, one a line. */
+/** The scripts of `flotillactl completion` call this command. It prints the completions of the last word, one a line. */
 export function define(command: Command): void {
   command.argument("[words...]").action(async (words: string[]) => {
     const whole = await wholeProgram(process.env);
@@ -36,7 +36,7 @@ async function namesOf(kind: Kind, whole: Command, words: readonly string[]): Pr
     return (await listTemplates()).map(({ name }) => name);
   }
   whole.exitOverride().parseOptions([...words.slice(0, -1)]);
-  for (const limit of ["requestTimeout", "sshTimeout"]) whole.setOptionValue(limit, patienceS);
+  for (const limit of ["requestTimeout", "sshTimeout"]) whole.setOptionValue(limit, timeoutS);
   return namesIn((await openSession(whole)).client, kind);
 }
 

@@ -21,7 +21,7 @@ export interface HistoryOptions {
 /** To the second: `2026-01-31T12:00:00Z`. */
 export const shortTime = (text: string) => text.replace(/\.\d+Z$/, "Z");
 
-type Column = (stay: HistoryEntryView, unit: string, isFull: boolean) => string;
+type Column = (entry: HistoryEntryView, unit: string, isFull: boolean) => string;
 
 const columns: Readonly<Record<string, Column>> = {
   unit: (_, unit) => unit,
@@ -40,7 +40,7 @@ function show(
   { full = false, legend }: HistoryOptions,
 ): void {
   const rows = answers.flatMap(({ unit, stays }) =>
-    stays.toReversed().map((stay) => chosen.map(({ text }) => text(stay, unit, full))),
+    stays.toReversed().map((entry) => chosen.map(({ text }) => text(entry, unit, full))),
   );
   const header = legend ? [chosen.map(({ name }) => name.toUpperCase())] : [];
   printLines(formatTable([...header, ...rows]));

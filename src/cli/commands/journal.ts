@@ -11,7 +11,7 @@ import { openSession, type Session } from "../session.ts";
 import { selectUnits } from "../units/selection.ts";
 
 /** One entry of a machine's journal, as `journalctl --output=json` writes it on one line. */
-export interface JournalEntry {
+interface JournalEntry {
   /** Microseconds since the epoch, on the machine's clock. */
   readonly timeUs: number;
   readonly line: string;
@@ -30,8 +30,8 @@ export function parseEntry(line: string): JournalEntry | undefined {
 }
 
 /** The formats of journalctl(1) in which the entries of several machines can be shown together. */
-export const mergedOutputs = ["short", "short-iso", "short-precise", "short-unix", "cat", "json"] as const;
-export type MergedOutput = (typeof mergedOutputs)[number];
+const mergedOutputs = ["short", "short-iso", "short-precise", "short-unix", "cat", "json"] as const;
+type MergedOutput = (typeof mergedOutputs)[number];
 
 /** As journalctl prints it, in this machine's time zone. */
 export function formatEntry(entry: JournalEntry, output: MergedOutput): string {
@@ -71,7 +71,7 @@ function formatTime(timeUs: number, output: Exclude<MergedOutput, "cat" | "json"
 }
 
 /** Sorts the entries of several journals by time. */
-export interface Merge {
+interface Merge {
   add(entry: JournalEntry): void;
   /** Returns the entries that are due at `nowMs`, oldest first. The first result has at most the newest `lines`. */
   take(nowMs: number): JournalEntry[];
@@ -153,7 +153,7 @@ async function showMerged(
     });
     await reading.catch((error) => {
       if (signal.aborted) throw error;
-      // Said at once, because the others may go on for ever.
+      // Reported immediately, because the other journals may never end.
       tell(`Error: cannot read the journal on ${callMachine(machine)}: ${describeError(error)}`);
       process.exitCode = exitCodes.failed;
     });

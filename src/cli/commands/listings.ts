@@ -60,7 +60,7 @@ const unitListing: Listing<Row> = {
 };
 
 /** Warnings about units that are unhealthy or waiting. */
-export const unitNotes = (units: readonly UnitView[]): string[] => [
+const unitNotes = (units: readonly UnitView[]): string[] => [
   ...units.flatMap(noteHealth),
   ...units.flatMap(noteFault),
   ...[...replicationProblems(units, false)].map((problem) => `Warning: ${describeProblem(problem)}`),
@@ -129,7 +129,7 @@ const unitFileListing: Listing<UnitView> = {
   }),
 };
 
-/** Shows a drain only for machines that are otherwise ready. A planned reboot is no trouble, whatever its step. */
+/** Shows a drain only for machines that are otherwise ready. A planned reboot hides any other status. */
 const shownStatus = ({ status, drain, isRebooting }: MachineView): string =>
   isRebooting ? "rebooting" : status !== "ready" || !drain ? status : drain.left > 0 ? "draining" : "drained";
 

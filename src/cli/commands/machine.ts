@@ -11,8 +11,8 @@ import { askForMachine, callMachine, findMachine, machinesKnownAs } from "../mac
 import { askFor, confirm, output, print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
 
-/** A trial runs the device's program five times, for up to 20 s each. */
-const fenceTrialMs = 100_000;
+/** A test runs the device's program five times, for up to 20 s each. */
+const fenceTestMs = 100_000;
 
 type Pairs = Readonly<Record<string, string>>;
 type Device = NonNullable<FenceRequest["device"]>;
@@ -93,17 +93,17 @@ async function testFence(given: string, options: TestOptions, self: Command): Pr
   const machine = await askForMachine(session.client, given);
   const warning = `Machine ${callMachine(machine)} will be powered off and on again. This interrupts everything that runs on it.`;
   if (options.off) await confirmMachine(machine, warning, options.confirm, session);
-  const trial = await session.client.call("POST /v1/machines/:id/test-fence", {
+  const result = await session.client.call("POST /v1/machines/:id/test-fence", {
     path: { id: machine.id },
     body: { off: options.off ?? false },
-    heldMs: fenceTrialMs,
+    heldMs: fenceTestMs,
   });
-  output(options, trial, () => [`run by member ${trial.member}`, ...trial.steps]);
-  if (trial.problem !== null)
-    throw new FlotillaError("fence-failed", `the fencing device failed the test: ${trial.problem}`);
+  output(options, result, () => [`run by member ${result.member}`, ...result.steps]);
+  if (result.problem !== null)
+    throw new FlotillaError("fence-failed", `the fencing device failed the test: ${result.problem}`);
 }
 
-export function registerFencing(machine: Command): void {
+function registerFencing(machine: Command): void {
   machine
     .command("set-fence")
     .argument("<machine>", "machine name, address, ID or ID prefix")
@@ -146,7 +146,7 @@ export function registerFencing(machine: Command): void {
 }
 
 /** Before a step that cannot be undone, the user names the machine again: with --confirm or on the terminal. */
-export async function confirmMachine(
+async function confirmMachine(
   machine: Pick<MachineView, "id" | "address" | "name">,
   warning: string,
   given: string | undefined,
@@ -183,7 +183,7 @@ async function confirmDead(given: string, { confirm }: { confirm?: string }, sel
   print(`Machine ${callMachine(machine)} confirmed dead; its units and volumes are released`);
 }
 
-/** Says what the confirmation frees, and whether waiting would do, too. */
+/** Describes which units the confirmation releases, and whether waiting would suffice. */
 async function warningFor(
   machine: MachineView | Pick<MachineView, "id" | "address">,
   { client }: Session,
@@ -206,7 +206,7 @@ async function warningFor(
     .join("\n");
 }
 
-export function registerConfirmDead(machine: Command): void {
+function registerConfirmDead(machine: Command): void {
   machine
     .command("confirm-dead")
     .argument("<machine>", "machine name, address, ID or ID prefix; for a removed machine, the full ID")

@@ -31,7 +31,7 @@ async function restart(
   if (options.block) tell(`Successfully restarted units [${names.join(" ")}].`);
 }
 
-/** Waits until units that start again, because of this verb, are active anew. */
+/** Waits until the units that this command restarts are active again. */
 export async function followRestart(
   session: Session,
   verb: string,

@@ -30,7 +30,7 @@ async function scale(given: string, digits: string, options: Options, command: C
   const { units } = await session.client.units({ text: true });
   const plan = planScale(template.name, count, units);
   const starting = await refuseTaken(session, template, plan.wanted);
-  await insistOnRemoval(plan, units, options, session);
+  await confirmRemoval(plan, units, options, session);
 
   // Also wait for instances that were started earlier, because they may still be starting.
   const asked = options.block ? plan.wanted : starting;
@@ -68,8 +68,8 @@ const pathBeside =
     path.slice(0, path.length - name.length) + instance;
 
 /**
- * Returns the instances that have to be started. A running instance keeps its contents, even if they differ.
- * @throws FlotillaError `unit-name-taken` if an instance that does not run has other contents than the template
+ * Returns the instances that have to be started. A running instance keeps its definition, even if it differs.
+ * @throws FlotillaError `unit-name-taken` if a stopped instance differs from the template
  */
 async function refuseTaken(
   { client }: Session,
@@ -96,14 +96,14 @@ async function refuseTaken(
 }
 
 /** @throws FlotillaError `not-confirmed` if an instance with data would be removed, and the user does not agree */
-async function insistOnRemoval(
+async function confirmRemoval(
   { surplus }: ScalePlan,
   units: readonly UnitView[],
   options: Options,
   { signal }: Session,
 ): Promise<void> {
   if (surplus.length === 0) return;
-  const savers = units.flatMap(saverIn);
+  const savers = units.flatMap(backupUnitsIn);
   const lines = surplus.map((unit) => {
     const where = unit.machine ? ` on ${callMachine(unit.machine)}` : "";
     const loss = lossOf(unit, savers);
@@ -119,7 +119,7 @@ async function insistOnRemoval(
     });
 }
 
-function saverIn({ name, text = "" }: UnitView): BackupUnit[] {
+function backupUnitsIn({ name, text = "" }: UnitView): BackupUnit[] {
   if (!text.includes("Backup=")) return [];
   const { backup } = parseUnit(name, text).flotilla;
   return backup === undefined ? [] : [{ by: name, of: backup.of }];

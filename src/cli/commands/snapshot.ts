@@ -33,13 +33,13 @@ export function define(snapshot: Command): void {
     .option("--json", "print the result as JSON")
     .action(async (file: string, { json }: { json?: boolean }) => {
       const { readBackup } = await import("../../api/client/backup-file.ts");
-      const contents = contentsOf(readBackup(file));
+      const contents = summaryOf(readBackup(file));
       output({ json }, contents, () => tablesOf(contents).flatMap(formatTable));
     });
 }
 
 /** A summary of a snapshot, without texts of units and without secrets. */
-function contentsOf({ state, index, term, savedAt, version }: Backup) {
+function summaryOf({ state, index, term, savedAt, version }: Backup) {
   const names = [...new Set([...state.units.keys(), ...state.placements.keys()])].sort();
   return {
     cluster: state.cluster,
@@ -64,7 +64,7 @@ function contentsOf({ state, index, term, savedAt, version }: Backup) {
   };
 }
 
-function tablesOf(contents: ReturnType<typeof contentsOf>): readonly string[][][] {
+function tablesOf(contents: ReturnType<typeof summaryOf>): readonly string[][][] {
   const { cluster, saved, version, index, term, machines, units } = contents;
   return [
     [

@@ -23,7 +23,7 @@ import { debug } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
 
 /** The target of `ssh`, as the user gave it. */
-export interface Wish {
+export interface TargetArguments {
   readonly machine?: string;
   readonly unit?: string;
   /** A machine or a unit. */
@@ -35,7 +35,7 @@ export interface Wish {
  * @throws FlotillaError `usage`, `machine-not-found`, `unit-not-found`, `unit-not-loaded`, `ssh-ambiguous`
  */
 export function chooseTarget(
-  { machine, unit, either }: Wish,
+  { machine, unit, either }: TargetArguments,
   machines: readonly MachineView[],
   units: readonly UnitView[],
 ): MachineView {

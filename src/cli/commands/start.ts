@@ -33,8 +33,8 @@ import {
 import { expandGlobs } from "../units/selection.ts";
 import { waitForUnits } from "../units/wait.ts";
 
-export type StartVerb = "submit" | "load" | "start";
-export interface StartVerbOptions extends WaitOptions, DataLossOptions, TemplateSettings {
+type StartVerb = "submit" | "load" | "start";
+interface StartVerbOptions extends WaitOptions, DataLossOptions, TemplateSettings {
   readonly replace?: boolean;
   readonly rolling?: boolean;
 }
@@ -133,7 +133,7 @@ const isDifferent = ({ known, local }: Candidate) =>
 const isReworded = ({ known, local }: Candidate) =>
   known?.text !== undefined && local !== undefined && known.text !== local.unit.text;
 
-/** Whether only the cluster can compare the contents, because they include secrets. */
+/** Whether only the cluster can compare the definitions, because they include secrets. */
 const isUnsure = ({ known, local }: Candidate) =>
   known !== undefined && local !== undefined && hasSecrets(local);
 
@@ -184,7 +184,7 @@ async function settle(
   const isThere = (one: Candidate) =>
     one.known?.current === goal && !isDifferent(one) && !isUnsure(one) && !hasFailed(one);
   const there = new Set(candidates.filter(isThere).map(nameOf));
-  const shortfalls = await waitForUnits(session, {
+  const failures = await waitForUnits(session, {
     names: candidates.map(nameOf),
     revised: candidates.map(nameOf),
     goal,
@@ -196,7 +196,7 @@ async function settle(
     },
   });
   if (verb === "start") await tellFindings(session, candidates);
-  await throwOnFailures(session, shortfalls, timeoutMs);
+  await throwOnFailures(session, failures, timeoutMs);
 }
 
 const nameOf = ({ name }: Candidate) => name;
@@ -244,7 +244,7 @@ export function define(command: Command): void {
   );
 }
 
-/** The desired states in which each verb may replace a unit. Only `start` replaces a running unit. */
+/** The desired states in which each command may replace a unit. Only `start` replaces a running unit. */
 const replaceable = {
   submit: ["inactive"],
   load: ["inactive", "loaded"],
@@ -252,7 +252,7 @@ const replaceable = {
 } as const;
 
 /** @throws FlotillaError `unit-differs`, after it has printed the differences */
-export function refuseDifference(different: readonly Candidate[]): void {
+function refuseDifference(different: readonly Candidate[]): void {
   for (const { name, known, local } of different) {
     if (local === undefined) continue;
     tell(`Warning: unit ${name} in the cluster differs from ${local.source}`);
@@ -262,7 +262,7 @@ export function refuseDifference(different: readonly Candidate[]): void {
 }
 
 /** @throws FlotillaError `unit-differs` if the cluster refused the units because it has another secret */
-export function refuseOtherSecrets({ units }: SubmitAnswer, candidates: readonly Candidate[]): void {
+function refuseOtherSecrets({ units }: SubmitAnswer, candidates: readonly Candidate[]): void {
   const others = units.filter(({ outcome }) => outcome === "differs").map(({ name }) => name);
   if (others.length === 0) return;
   const secrets = candidates.flatMap(
@@ -280,8 +280,8 @@ const differs = (names: readonly string[], what = "the definition"): FlotillaErr
     },
   );
 
-/** @throws FlotillaError `unit-not-replaceable` if the verb may not replace a unit in its present state */
-export function refuseReplacing(different: readonly Candidate[], verb: StartVerb): void {
+/** @throws FlotillaError `unit-not-replaceable` if the command may not replace a unit in its present state */
+function refuseReplacing(different: readonly Candidate[], verb: StartVerb): void {
   const states: readonly string[] = replaceable[verb];
   for (const { name, known } of different)
     if (known !== undefined && !states.includes(known.desired))

@@ -11,8 +11,8 @@ import { failureError } from "../units/failures.ts";
 import { selectUnits } from "../units/selection.ts";
 import { waitForUnits } from "../units/wait.ts";
 
-/** What each verb asks for, and what it waits for. */
-const aims = {
+/** The desired state that each command sets, and the goal that it waits for. */
+const goals = {
   stop: { desired: "loaded", goal: "stopped" },
   unload: { desired: "inactive", goal: "inactive" },
   destroy: { desired: undefined, goal: "gone" },
@@ -20,13 +20,13 @@ const aims = {
 
 /** Returns the units that reached the goal, as they were before. Units that were not waited for are left out. */
 export async function runStopVerb(
-  verb: keyof typeof aims,
+  verb: keyof typeof goals,
   given: readonly string[],
   options: WaitOptions,
   session: Session,
 ): Promise<UnitView[]> {
   const { client } = session;
-  const { desired, goal } = aims[verb];
+  const { desired, goal } = goals[verb];
   const found = await selectUnits(client, given);
   if (verb === "stop") refuseInactive(found, given);
   const units = found.filter((unit) => verb === "destroy" || isHigher(unit, verb));
@@ -57,12 +57,12 @@ export async function runStopVerb(
       else print(`Unit ${name} ${unit?.machine ? `loaded on ${callOnTerminal(unit.machine)}` : "inactive"}`);
     },
   });
-  const shortfalls = await tellOnInterrupt(`${asked} is still being processed`, waiting);
-  if (shortfalls.length > 0) throw failureError(shortfalls, timeoutMs);
+  const failures = await tellOnInterrupt(`${asked} is still being processed`, waiting);
+  if (failures.length > 0) throw failureError(failures, timeoutMs);
   return waited;
 }
 
-/** Whether the unit's desired state is above the one that the verb asks for. */
+/** Whether the unit's desired state is above the one that the command asks for. */
 const isHigher = ({ desired }: UnitView, verb: "stop" | "unload"): boolean =>
   desired === "launched" || (desired === "loaded" && verb === "unload");
 
@@ -102,7 +102,7 @@ units only if it contains '@.', so use '*' '*@.*' to destroy all units.`,
 
 /** Defines stop, unload or destroy. They differ in how far they take a unit back. */
 export function define(command: Command): void {
-  const verb = command.name() as keyof typeof aims;
+  const verb = command.name() as keyof typeof goals;
   command
     .argument("[unit...]", "unit names, or quoted glob patterns such as 'app@*'")
     .addHelpText("after", notes[verb]);

@@ -42,14 +42,14 @@ async function printExplanation(template: Template): Promise<void> {
     print(`\n  ${parameter} (${type}, ${standard})\n      ${meaning}`);
   }
   if (template.files.length > 0) print(`\nrequires a cluster; includes ${template.files.join(", ")}`);
-  else if (!needsCluster(template) && isWhole(template)) {
+  else if (!needsCluster(template) && hasAllExamples(template)) {
     print("\nto install it with plain systemd, without a cluster:");
     for (const command of exampleCommands(template)) print(`  ${command}`);
   }
 }
 
 /** Whether all required parameters have an example. A user's own template may lack some. */
-const isWhole = ({ parameters }: Template): boolean =>
+const hasAllExamples = ({ parameters }: Template): boolean =>
   Object.values(parameters).every(
     ({ default: value, example }) => value !== undefined || example !== undefined,
   );
@@ -176,8 +176,8 @@ function analyze(file: string): Promise<string> {
   return new Promise((resolve, reject) => {
     execFile("systemd-analyze", args, options, (error, _, stderr) => {
       // A failure without output would otherwise count as a good unit.
-      const isTrouble = error !== null && (typeof error.code !== "number" || stderr.trim() === "");
-      if (!isTrouble) return resolve(stderr);
+      const hasCrashed = error !== null && (typeof error.code !== "number" || stderr.trim() === "");
+      if (!hasCrashed) return resolve(stderr);
       reject(
         new FlotillaError("systemd-analyze-failed", "cannot run systemd-analyze", {
           hint: "use a host with systemd 252 or later, or omit --verify",

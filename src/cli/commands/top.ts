@@ -24,34 +24,34 @@ import { followEvents, keepFollowing } from "../follow.ts";
 import { print, readable } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
 
-/** What the person sees of the cluster now. */
-export interface Frame {
+/** The data for one frame of the screen. */
+interface Frame {
   readonly width: number;
   /** In lines; infinite for a file. */
   readonly height: number;
   /** By the member's clock, in milliseconds since the epoch. */
   readonly nowMs: number;
-  /** Only units that have these words are shown. */
+  /** Only units that contain this text are shown. */
   readonly filter: string;
-  /** How many units are scrolled away above. */
+  /** The scroll offset in the list of units. */
   readonly scrolled: number;
 }
 
 export interface Line {
   readonly text: string;
-  /** What the colour says, too. */
-  readonly standing?: Condition;
+  /** Determines the color. */
+  readonly condition?: Condition;
 }
 
-/** An outage is shown for so long after its end, in milliseconds. */
+/** How long an outage is shown after it ends, in milliseconds. */
 const OUTAGE_MS = 30 * 60_000;
 const EVENTS = 3;
-/** How much of the screen troubles may take, and machines. */
+/** The largest share of the screen for problems, and for machines. */
 const SHARE = 1 / 4;
 /** Spaces between two columns. */
 const GAP = 2;
 
-/** The cluster on one screen: what is wrong, the machines, the units, and what happened last. */
+/** The cluster on one screen: problems, machines, units and recent events. */
 export function drawCluster(
   cluster: WatchedCluster,
   events: readonly EventView[],
@@ -59,17 +59,17 @@ export function drawCluster(
 ): readonly Line[] {
   const { height, nowMs } = frame;
   const share = Math.max(3, Math.floor(height * SHARE));
-  const troubles = noticesIn(cluster, events);
+  const notices = noticesIn(cluster, events);
   const isRecent = ({ overMs }: Outage): boolean => overMs === undefined || nowMs - overMs < OUTAGE_MS;
   const alarms = [
     ...outagesIn(cluster, events, nowMs)
       .filter(isRecent)
       .map((outage) => outageLine(cluster, outage, nowMs)),
-    ...troubles.map((trouble) => troubleLine(trouble, nowMs)),
+    ...notices.map((notice) => noticeLine(notice, nowMs)),
   ];
-  const verdict = troubles.length === 0 ? "Cluster is healthy" : `Needs attention: ${troubles.length}`;
+  const verdict = notices.length === 0 ? "Cluster is healthy" : `Needs attention: ${notices.length}`;
   const above: Line[] = [
-    { text: `${clockTime(nowMs, nowMs)}  ${verdict}`, standing: troubles.length === 0 ? "well" : "trouble" },
+    { text: `${clockTime(nowMs, nowMs)}  ${verdict}`, condition: notices.length === 0 ? "well" : "trouble" },
     { text: summaryOf(cluster) },
     ...shorten(alarms, share),
     { text: "" },
@@ -96,21 +96,21 @@ function outageLine({ machines }: WatchedCluster, outage: Outage, nowMs: number)
   if (lostMs === undefined && overMs === undefined)
     return {
       text: `${from} is unreachable. Its units will fail over once they are proven to have stopped`,
-      standing: "changing",
+      condition: "changing",
     };
-  if (overMs === undefined) return { text: `${from} is lost: failing over ${count}`, standing: "changing" };
+  if (overMs === undefined) return { text: `${from} is lost: failing over ${count}`, condition: "changing" };
   const end = units.length === 0 ? "recovered" : `was lost: ${count} failed over`;
   return { text: `${from} ${end} after ${spanWords(overMs - sinceMs)}` };
 }
 
-function troubleLine(
+function noticeLine(
   { units: [first, ...others], affected, what, why, sinceMs }: Notice,
   nowMs: number,
 ): Line {
   const name = first === undefined ? "" : `${first}${others.length > 0 ? ` and ${others.length} more` : ""} `;
   const since = sinceMs === undefined ? "" : `, since ${clockTime(sinceMs, nowMs)}`;
   const effect = affected ? `; affects ${affected.join(", ")}` : "";
-  return { text: `! ${name}${what}${since}${why ? `: ${why}` : ""}${effect}`, standing: "trouble" };
+  return { text: `! ${name}${what}${since}${why ? `: ${why}` : ""}${effect}`, condition: "trouble" };
 }
 
 function machineLines({ machines }: WatchedCluster, room: number): readonly Line[] {
@@ -130,7 +130,7 @@ function machineLines({ machines }: WatchedCluster, room: number): readonly Line
         `${formatSize(reserved?.memoryBytes ?? 0)}/${capacity ? formatSize(capacity.memoryBytes) : "?"}`,
         `${formatCpu(reserved?.cpuMilli ?? 0)}/${capacity?.cpus ?? "?"}`,
       ],
-      standing: conditionOfMachine(machine),
+      condition: conditionOfMachine(machine),
     };
   });
   const [head, ...lines] = alignRows(["MACHINE", "STATUS", "ROLE", "UNITS", "MEMORY", "CPU"], rows);
@@ -145,12 +145,12 @@ function unitLines(
   const all = selectUnits(units.values(), { text: filter, order: "state" });
   const left = all.slice(Math.max(0, Math.min(scrolled, all.length - room + 1)));
   const seen = left.length < room ? left : left.slice(0, room - 2);
-  const rows = seen.map((unit): Row => ({ cells: cellsOf(unit, nowMs), standing: conditionOfUnit(unit) }));
+  const rows = seen.map((unit): Row => ({ cells: cellsOf(unit, nowMs), condition: conditionOfUnit(unit) }));
   const lines = alignRows(["UNIT", "MACHINE", "STATE", "SINCE", ""], rows);
   return seen === left ? lines : [...lines, { text: `and ${left.length - seen.length} more` }];
 }
 
-/** Where a unit is, how it is, and what is to be said about that. */
+/** The cells of a unit's row: its machine, its status and a remark. */
 function cellsOf(unit: UnitView, nowMs: number): string[] {
   const { name, machine, isGlobal, observed, pending, health } = unit;
   const { since } = observed[0] ?? {};
@@ -166,10 +166,10 @@ function cellsOf(unit: UnitView, nowMs: number): string[] {
 
 interface Row {
   readonly cells: readonly string[];
-  readonly standing: Condition;
+  readonly condition: Condition;
 }
 
-/** The head and the rows as lines, with their columns below each other. */
+/** Aligns the header and the rows in columns. */
 function alignRows(head: readonly string[], rows: readonly Row[]): Line[] {
   const all = [{ cells: head }, ...rows];
   const widths = head.map((_, column) => Math.max(...all.map(({ cells }) => cells[column]?.length ?? 0)));
@@ -188,17 +188,17 @@ function shorten(lines: readonly Line[], room: number): readonly Line[] {
   return [...lines.slice(0, room - 1), { text: `and ${lines.length - room + 1} more` }];
 }
 
-/** What the person has chosen to see. */
-export interface Choice {
-  /** Only units that have these words are shown. */
+/** The user's filter and scroll position. */
+interface Selection {
+  /** Only units that contain this text are shown. */
   readonly filter: string;
-  /** Whether keys are letters of the filter now. */
+  /** Whether the filter is being edited. */
   readonly isTyping: boolean;
-  /** How many units are scrolled away above. */
+  /** The scroll offset in the list of units. */
   readonly scrolled: number;
 }
 
-export const everything: Choice = { filter: "", isTyping: false, scrolled: 0 };
+export const everything: Selection = { filter: "", isTyping: false, scrolled: 0 };
 
 const PAGE = 10;
 const steps: Readonly<Record<string, number>> = {
@@ -210,12 +210,12 @@ const steps: Readonly<Record<string, number>> = {
   pagedown: PAGE,
 };
 
-/** The choice after a key; undefined: the person wants to leave. */
+/** Applies a key press. Returns undefined to quit. */
 export function press(
-  choice: Choice,
+  choice: Selection,
   text: string | undefined,
   { name = "", ctrl }: Key,
-): Choice | undefined {
+): Selection | undefined {
   const { filter, isTyping, scrolled } = choice;
   if (ctrl) return name === "c" ? undefined : choice;
   if (isTyping) {
@@ -233,19 +233,19 @@ export function press(
 }
 
 /** The last line of the screen. */
-export const describeKeys = ({ filter, isTyping }: Choice): string => {
+export const describeKeys = ({ filter, isTyping }: Selection): string => {
   if (isTyping) return `Filter: ${filter}_   (Enter to apply, Esc to clear)`;
   const shown = filter === "" ? "" : `filter ${JSON.stringify(filter)}, Esc to clear · `;
   return `${shown}/ search · arrows scroll · q quit`;
 };
 
-/** Shortest time between two pictures, in milliseconds. */
-const PICTURE_MS = 250;
+/** Minimum interval between two frames, in milliseconds. */
+const FRAME_MS = 250;
 /** Times on the screen change even if nothing happens. */
 const CLOCK_MS = 1_000;
 
-/** What the cluster tells, as it is now. */
-interface News {
+/** The latest data from the cluster. */
+interface ClusterData {
   cluster: ReturnType<typeof emptyCluster>;
   events: readonly EventView[];
   /** How far the member's clock is ahead of this one, in milliseconds. */
@@ -255,14 +255,18 @@ interface News {
 
 async function top({ once }: { readonly once?: boolean }, self: Command): Promise<void> {
   const session = await openSession(self);
-  const news: News = { cluster: emptyCluster(), events: [], aheadMs: 0, isAnswering: false };
+  const news: ClusterData = { cluster: emptyCluster(), events: [], aheadMs: 0, isAnswering: false };
   if (once || !process.stdout.isTTY) return printOnce(session, news);
   const screen = openScreen(news, session.end);
   await follow(session, news, screen.redraw).finally(screen.close);
 }
 
-/** Keeps the news up to date until Ctrl-C. */
-async function follow({ client, signal, end }: Session, news: News, onNews: () => void): Promise<void> {
+/** Keeps the data current until Ctrl-C. */
+async function follow(
+  { client, signal, end }: Session,
+  news: ClusterData,
+  onNews: () => void,
+): Promise<void> {
   const watch = keepFollowing(signal, () =>
     client
       .watch((cluster) => {
@@ -287,8 +291,8 @@ async function follow({ client, signal, end }: Session, news: News, onNews: () =
   await Promise.all([watch, events]).finally(end);
 }
 
-/** For a file or a pipe: everything, once. */
-async function printOnce(session: Session, news: News): Promise<void> {
+/** Prints a single complete frame, for a file or a pipe. */
+async function printOnce(session: Session, news: ClusterData): Promise<void> {
   const { events } = await session.client.call("GET /v1/events");
   await follow(session, news, () => news.isAnswering && session.end());
   if (!news.isAnswering && news.cluster.atMs === 0) return;
@@ -297,7 +301,7 @@ async function printOnce(session: Session, news: News): Promise<void> {
 }
 
 /** Takes over the terminal until `close`. */
-function openScreen(news: News, end: () => void) {
+function openScreen(news: ClusterData, end: () => void) {
   const { stdin, stdout } = process;
   let choice = everything;
   let due: NodeJS.Timeout | undefined;
@@ -307,21 +311,21 @@ function openScreen(news: News, end: () => void) {
     const frame = { width, height: height - 2, nowMs: Date.now() + news.aheadMs, ...choice };
     const head: Line[] = news.isAnswering
       ? []
-      : [{ text: "No member is responding. Retrying ...", standing: "trouble" }];
+      : [{ text: "No member is responding. Retrying ...", condition: "trouble" }];
     const lines = news.cluster.atMs === 0 ? [] : drawCluster(news.cluster, news.events, frame);
     const all = [...head, ...lines].slice(0, height - 1);
     const empty = Array.from({ length: height - 1 - all.length }, () => ({ text: "" }));
     const shown = [...all, ...empty, { text: describeKeys(choice) }].map((line) => paint(line, width));
     stdout.write(`\x1b[H${shown.join("\r\n")}`);
   };
-  const redraw = (): void => void (due ??= setTimeout(draw, PICTURE_MS));
+  const redraw = (): void => void (due ??= setTimeout(draw, FRAME_MS));
   const onKey = (text: string | undefined, key: Key): void => {
     const next = press(choice, text, key);
     if (next === undefined) end();
     choice = next ?? choice;
     redraw();
   };
-  // The alternate screen, without a cursor; the way back also after an error.
+  // Switch to the alternate screen and hide the cursor. Both are restored even after an error.
   stdout.write("\x1b[?1049h\x1b[?25l");
   onExit(() => stdout.write("\x1b[?25h\x1b[?1049l"));
   emitKeypressEvents(stdin);
@@ -340,10 +344,10 @@ function openScreen(news: News, end: () => void) {
   };
 }
 
-/** One line of the screen, cut to its width: red for trouble, unless NO_COLOR is set. */
-function paint({ text, standing }: Line, width: number): string {
+/** One line of the screen, truncated to its width. Problems are red, unless NO_COLOR is set. */
+function paint({ text, condition }: Line, width: number): string {
   const line = `${readable(text).slice(0, width)}`;
-  const isRed = standing === "trouble" && !process.env["NO_COLOR"];
+  const isRed = condition === "trouble" && !process.env["NO_COLOR"];
   return `${isRed ? `\x1b[31m${line}\x1b[0m` : line}\x1b[K`;
 }
 

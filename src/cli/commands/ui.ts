@@ -17,12 +17,12 @@ import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
 import { createSecret } from "./token.ts";
 
-/** What the page itself is: the same for everybody, so it needs no key. */
+/** The static files of the web UI, which need no key. */
 const openPaths = ["/", "/page.css", "/page.js"];
 const passedHeaders = ["accept", "content-type", "idempotency-key", "if-none-match"];
 
-export interface PageServer {
-  /** The page's address, with the key behind `#`, which browsers send to nobody. */
+interface PageServer {
+  /** The page's URL. The key is in the fragment, which browsers do not send. */
   readonly address: string;
   end(): void;
 }
@@ -164,7 +164,7 @@ interface Options {
   readonly port?: number;
 }
 
-/** How long a token of the page is valid, and how long before its end the next one is made, in milliseconds. */
+/** The lifetime of the page's token, and how long before expiry it is replaced, in milliseconds. */
 const TOKEN_MS = 60 * 60_000;
 const RENEW_MS = 10 * 60_000;
 /** How long the end of the command waits for the cluster, in milliseconds. */
@@ -200,7 +200,7 @@ async function ui({ role, open, port = 0 }: Options, command: Command): Promise<
     const known = await token;
     if (known === undefined) return own ?? "";
     if (known.endsMs - clock.wall() > RENEW_MS) return known.secret;
-    // Without a leader the one before is as good, until it ends.
+    // Without a leader, the previous token remains usable until it expires.
     const next = createToken(session, role ?? "read").catch(() => known);
     token = next;
     if ((await next) !== known)

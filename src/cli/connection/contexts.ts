@@ -20,7 +20,7 @@ export interface Context {
 }
 
 /** The clusters that this user has bootstrapped, by name, and the default one. */
-export interface Contexts {
+interface Contexts {
   readonly current: string | null;
   readonly clusters: Readonly<Record<string, Context>>;
 }
@@ -80,8 +80,9 @@ export function findContext({ clusters }: Contexts, name: string): Context {
 }
 
 /**
- * Sets the global options that reach the cluster of --cluster, or else the current one. A given endpoint wins, but --cluster wins over
- * one from the environment. Without --cluster, a tunnel or a member on this host wins, too.
+ * Sets the connection options from the context of --cluster, or else the current one. An explicit endpoint takes
+ * precedence, but --cluster overrides one from the environment. Without --cluster, a tunnel or a local member also takes
+ * precedence.
  */
 export function applyContext(program: Command): void {
   const sourceOf = (option: string) => program.getOptionValueSource(option);

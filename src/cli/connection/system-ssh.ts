@@ -94,7 +94,7 @@ export function startSsh(
   signal: AbortSignal,
 ): ChildProcess {
   const child = spawn("ssh", args, { stdio: stdio === "inherit" ? stdio : [...stdio] });
-  // An idle ssh that misses the signal would keep this process alive for ever, so it is repeated.
+  // An idle ssh that misses the signal would keep this process alive forever, so it is repeated.
   const stop = (): void => {
     if (child.kill("SIGTERM")) setTimeout(stop, 1_000).unref();
   };

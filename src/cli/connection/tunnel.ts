@@ -11,9 +11,9 @@ import type { GlobalOptions } from "../arguments/global-options.ts";
 import { debug, readAnswer } from "../output/terminal.ts";
 import { notStarted, ownDirectory, parseDestination, sshArguments, startSsh } from "./system-ssh.ts";
 
-const LOOK_EVERY_MS = 10;
+const POLL_MS = 10;
 /** How much of ssh's output an error shows, in characters. */
-const WORDS_MAX = 1_000;
+const STDERR_MAX = 1_000;
 
 /** Runs flotillactl on the far host, which connects to the socket, as with fleetctl. It first prints "ready". */
 const forwarder =
@@ -84,7 +84,7 @@ async function openLogin(
   master.once("close", () => (end ??= unreachable(host, words())));
   while (!existsSync(control)) {
     if (end) throw end;
-    await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS));
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
   return ["-S", control, "-o", "ControlMaster=no", ...args];
 }
@@ -140,13 +140,13 @@ async function readLine(stdout: NodeJS.ReadableStream): Promise<true> {
 function collect(stderr: NodeJS.ReadableStream | null): () => string {
   let words = "";
   stderr?.on("data", (chunk: Buffer) => {
-    words = (words + chunk.toString("utf8")).slice(-WORDS_MAX);
+    words = (words + chunk.toString("utf8")).slice(-STDERR_MAX);
   });
   return () => words.trim().replace(/\s*\r?\n\s*/g, "; ");
 }
 
 /** Methods of a socket that Node's HTTP calls, and that a plain stream does not have. */
-interface SocketWords {
+interface SocketMethods {
   setKeepAlive(): void;
   setNoDelay(): void;
   setTimeout(ms: number, onTimeout?: () => void): void;
@@ -163,7 +163,7 @@ function asSocket(channel: Duplex): Duplex {
     clearTimeout(timer);
     if (limitMs) timer = setTimeout(() => channel.emit("timeout"), limitMs);
   };
-  const words: SocketWords = {
+  const words: SocketMethods = {
     setKeepAlive: () => {},
     setNoDelay: () => {},
     setTimeout: (ms, onTimeout) => {

@@ -39,12 +39,12 @@ export interface BootstrapOptions {
   readonly rotate?: readonly Rotation[];
   /** Its passphrase encrypts the private keys of the state directory, and its SSH key is tried first. */
   readonly global: GlobalOptions;
-  /** Leaves out the lines for people. */
+  /** Suppresses the human-readable output. */
   readonly isQuiet: boolean;
 }
 
 /** What a run prints as JSON. */
-export interface BootstrapResult {
+interface BootstrapResult {
   readonly hasFailed: boolean;
   readonly lines: readonly string[];
   readonly json: unknown;

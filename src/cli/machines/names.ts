@@ -16,7 +16,7 @@ export function formatMachine(machine: MachineRef, isFull = false): string {
   return machine.address === "" ? id : `${id}/${machine.address}`;
 }
 
-/** A machine in messages for people. Its name comes first, if it has one. */
+/** A machine in messages for users. Its name comes first, if it has one. */
 export const callMachine = (machine: MachineRef): string =>
   machine.name && machine.name !== machine.address
     ? `${machine.name} (${formatMachine(machine)})`

@@ -8,14 +8,14 @@ import { matchesUnit } from "../units/selection.ts";
 import { formatTable } from "./table.ts";
 import { printJson, printLines, tell } from "./terminal.ts";
 
-/** A table of the cluster that a verb prints. */
+/** A table of the cluster that a command prints. */
 export interface Listing<Row> {
   /** All columns, by name. `isFull` asks for whole ids and hashes. */
   readonly columns: Readonly<Record<string, (row: Row, isFull: boolean) => string>>;
   /** The columns shown by default. */
   readonly fields: string;
   rows(client: Client): Promise<Row[]>;
-  /** The unit of a row. With it, the verb accepts names of units. */
+  /** The unit of a row. With it, the command accepts names of units. */
   unitOf?(row: Row): string;
   /** Whether the table shows a row; by default it shows all. The notes always cover all rows. */
   isShown?(row: Row): boolean;
@@ -23,7 +23,7 @@ export interface Listing<Row> {
   readonly order: (row: Row) => string;
   /** A row for scripts, with stable names. */
   toJson(row: Row): unknown;
-  /** Notes for people, printed beside the table. */
+  /** Notes for users, printed beside the table. */
   notes?(rows: readonly Row[]): readonly string[];
 }
 

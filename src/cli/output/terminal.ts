@@ -17,7 +17,7 @@ export function printJson(value: unknown): void {
   write(process.stdout, `${JSON.stringify(value, null, 2)}\n`);
 }
 
-/** Prints the result of a command: `value` with --json, otherwise the lines for people. */
+/** Prints the result of a command: `value` with --json, otherwise the lines for users. */
 export function output(
   { json }: { readonly json?: boolean | undefined },
   value: unknown,
@@ -27,26 +27,26 @@ export function output(
   else printLines(lines());
 }
 
-/** Prints text as it is, without adding the end of a line. */
+/** Prints text without adding a newline. */
 export function show(text: string): void {
   showProgress(undefined);
   write(isMuffled ? process.stderr : process.stdout, text);
 }
 
-/** Control characters, except ends of lines, tabs and our own red and green. */
-const STEERING = /(?!\n|\t|\x1b\[(?:31|32|0)m)[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu;
+/** Control characters, except newlines, tabs and our own red and green. */
+const CONTROL_CHARACTERS = /(?!\n|\t|\x1b\[(?:31|32|0)m)[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu;
 
 /**
  * Replaces control characters on a terminal, because text from machines and files must not control it. Programs get the text unchanged.
  */
 export const readable = (text: string): string =>
-  text.replace(STEERING, (one) => `\\x${one.charCodeAt(0).toString(16).padStart(2, "0")}`);
+  text.replace(CONTROL_CHARACTERS, (one) => `\\x${one.charCodeAt(0).toString(16).padStart(2, "0")}`);
 
 function write(stream: NodeJS.WriteStream, text: string): void {
   stream.write(stream.isTTY ? readable(text) : text);
 }
 
-/** Prints lines among which indented ones are differences, as `diff -u` has them: red and green on a terminal. */
+/** Prints lines. On a terminal, the indented lines of a diff are red and green. */
 export function printWithDifferences(lines: readonly string[]): void {
   const isPlain = !process.stdout.isTTY || isMuffled || Boolean(process.env["NO_COLOR"]);
   const paint = (line: string) => {
@@ -58,12 +58,12 @@ export function printWithDifferences(lines: readonly string[]): void {
 
 let isMuffled = false;
 
-/** Sends the output of verbs to stderr from now on, because stdout is one JSON document. */
+/** Sends the output of commands to stderr from now on, because stdout is one JSON document. */
 export function muffle(): void {
   isMuffled = true;
 }
 
-/** Prints a line for people on stderr. Scripts read stdout. */
+/** Prints a message on stderr, because scripts read stdout. */
 export function tell(line: string): void {
   showProgress(undefined);
   write(process.stderr, `${line}\n`);
@@ -92,7 +92,7 @@ let shown: { readonly text: string; readonly sinceMs: number; readonly ticking: 
 
 /** Shows a line of progress with its age, only on a terminal. The next call replaces it; undefined removes it. */
 export function showProgress(text: string | undefined): void {
-  // Do not erase other output that has no end of line yet.
+  // Do not erase other output that does not end in a newline yet.
   if (!process.stderr.isTTY || text === shown?.text) return;
   clearInterval(shown?.ticking);
   shown =

@@ -7,10 +7,10 @@ import { callMachine } from "../machines/names.ts";
 import type { Session } from "../session.ts";
 import type { UnitFailure } from "./wait.ts";
 
-/** At most so many failed units get the end of their journal shown, with so many lines each. */
+/** The number of failed units whose journals are shown, and the number of lines for each. */
 const UNITS_MAX = 3;
 const LINES = 6;
-/** How far back a failure is looked for once the previous revision runs again. */
+/** How many lines are searched for the failure after a rollback. */
 const LINES_AFTER_ROLLBACK = 200;
 const LIMIT_MS = 5_000;
 
@@ -49,7 +49,7 @@ async function linesOfLastFailure(
 }
 
 /** The machine where a unit has failed, or takes too long. */
-const troubleOf = ({ name, unit, verdict }: UnitFailure): string | undefined => {
+const failingMachineOf = ({ name, unit, verdict }: UnitFailure): string | undefined => {
   if (verdict.kind === "undone")
     return unit?.observed.find(({ machine }) =>
       unit.undone?.reason.startsWith(`${name} failed on ${machine.address}:`),
@@ -62,12 +62,12 @@ const troubleOf = ({ name, unit, verdict }: UnitFailure): string | undefined => 
 /** The last journal lines of units that did not reach the goal, by name. */
 export async function journalTails(
   session: Pick<Session, "client" | "clock">,
-  shortfalls: readonly UnitFailure[],
+  failures: readonly UnitFailure[],
 ): Promise<ReadonlyMap<string, readonly string[]>> {
-  const troubled = shortfalls.flatMap((shortfall) => {
-    const machine = troubleOf(shortfall);
-    const read = shortfall.verdict.kind === "undone" ? linesOfLastFailure : journalTailOf;
-    return machine === undefined ? [] : [{ name: shortfall.name, machine, read }];
+  const troubled = failures.flatMap((failure) => {
+    const machine = failingMachineOf(failure);
+    const read = failure.verdict.kind === "undone" ? linesOfLastFailure : journalTailOf;
+    return machine === undefined ? [] : [{ name: failure.name, machine, read }];
   });
   const reading = troubled
     .slice(0, UNITS_MAX)
@@ -78,47 +78,41 @@ export async function journalTails(
 /** Throws an error about the units that did not reach the goal, if any, with the end of their journals. */
 export async function throwOnFailures(
   session: Pick<Session, "client" | "clock">,
-  shortfalls: readonly UnitFailure[],
+  failures: readonly UnitFailure[],
   timeoutMs: number,
 ): Promise<void> {
-  if (shortfalls.length > 0)
-    throw failureError(shortfalls, timeoutMs, await journalTails(session, shortfalls));
+  if (failures.length > 0) throw failureError(failures, timeoutMs, await journalTails(session, failures));
 }
 
-/**
- * The error about units that did not reach the goal: why, on which machine, what to do. `words` is the end of their journals.
- */
+/** The error for units that did not reach the goal, with causes, machines and a hint. `words` has the ends of their journals. */
 export function failureError(
-  shortfalls: readonly UnitFailure[],
+  failures: readonly UnitFailure[],
   timeoutMs: number,
   words: ReadonlyMap<string, readonly string[]> = new Map(),
 ): FlotillaError {
-  const isTimeout = shortfalls.every(({ isLate }) => isLate);
-  const undone = shortfalls.filter(({ verdict }) => verdict.kind === "undone").map(({ name }) => name);
-  const stillDown = shortfalls
+  const isTimeout = failures.every(({ isLate }) => isLate);
+  const undone = failures.filter(({ verdict }) => verdict.kind === "undone").map(({ name }) => name);
+  const stillDown = failures
     .filter(({ unit, verdict }) => unit?.undone && verdict.kind === "failed")
     .map(({ name }) => name);
   const lines = [
-    ...new Set(shortfalls.flatMap(({ unit }) => (unit?.undone ? tellUndone(unit.undone.reason) : []))),
+    ...new Set(failures.flatMap(({ unit }) => (unit?.undone ? describeRollbacks(unit.undone.reason) : []))),
     ...(undone.length > 0 ? [`rolled back ${undone.join(", ")} to the previous revision`] : []),
     ...(stillDown.length > 0
       ? [`rolled back ${stillDown.join(", ")}, but the previous revision failed too`]
       : []),
-    ...shortfalls.flatMap((shortfall) =>
-      [
-        describe(shortfall, timeoutMs),
-        ...(words.get(shortfall.name) ?? []).map((line) => `    ${line}`),
-      ].flat(),
+    ...failures.flatMap((failure) =>
+      [describe(failure, timeoutMs), ...(words.get(failure.name) ?? []).map((line) => `    ${line}`)].flat(),
     ),
   ];
-  const hint = hintFor(shortfalls);
+  const hint = hintFor(failures);
   const code = isTimeout ? "timed-out" : undone.length > 0 ? "replace-undone" : "unit-not-reached";
   return new FlotillaError(code, lines.join("\n"), { hint });
 }
 
-const tellUndone = (reason: string): string => `the new revision was not kept: ${reason}`;
+const describeRollbacks = (reason: string): string => `the new revision was not kept: ${reason}`;
 
-/** Describes one unit. Units that run again with their former contents are described together, elsewhere. */
+/** Describes one unit. Units that were rolled back are described together, elsewhere. */
 function describe({ name, unit, goal, verdict }: UnitFailure, timeoutMs: number): string | [] {
   switch (verdict.kind) {
     case "undone":
@@ -163,11 +157,11 @@ export function describeReason({ machine, machineName, constraint, message }: Re
   return `${where}${constraint}: ${message}`;
 }
 
-function hintFor(shortfalls: readonly UnitFailure[]): string {
-  const reasons = shortfalls.flatMap(({ unit }) => unit?.reasons ?? []);
+function hintFor(failures: readonly UnitFailure[]): string {
+  const reasons = failures.flatMap(({ unit }) => unit?.reasons ?? []);
   const advice = reasons.flatMap(({ message }) => adviceOn(message) ?? [])[0];
   if (advice !== undefined) return advice;
-  const of = (kind: string) => shortfalls.find(({ verdict }) => verdict.kind === kind)?.name;
+  const of = (kind: string) => failures.find(({ verdict }) => verdict.kind === kind)?.name;
   const failed = of("failed") ?? of("undone");
   if (failed !== undefined) return `to see its log, run flotillactl journal ${failed}`;
   if (of("held") !== undefined)

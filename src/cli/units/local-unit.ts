@@ -23,12 +23,12 @@ export interface LocalUnit {
 
 /**
  * Reads a unit from a file, with the drop-ins of `NAME.d` beside it and the files that its File= and Secret= name. An instance also
- * gets the drop-ins of its template; its own ones win. `keeperOf` names a unit of the cluster that has these secrets.
+ * gets the drop-ins of its template; its own ones win. `ownerOf` names a unit of the cluster that has these secrets.
  */
 export async function readLocalUnit(
   { name, template }: { readonly name: string; readonly template: { readonly name: string } | undefined },
   { text, source }: { readonly text: string; readonly source: string },
-  keeperOf: (secrets: readonly string[]) => string | undefined = () => undefined,
+  ownerOf: (secrets: readonly string[]) => string | undefined = () => undefined,
   read = readText,
   expectInside: (path: string) => void = () => {},
 ): Promise<LocalUnit> {
@@ -55,9 +55,9 @@ export async function readLocalUnit(
   );
   const missing = named.filter(({ isMissing }) => isMissing).map((file) => file.name);
   const isSecret = (file: string) => wanted.some((one) => one.name === file && one.isSecret);
-  const keeper = missing.length > 0 && missing.every(isSecret) ? keeperOf(missing) : undefined;
+  const owner = missing.length > 0 && missing.every(isSecret) ? ownerOf(missing) : undefined;
   const lacking = missing[0] === checksumFile ? (whole.flotilla.artifact?.source ?? missing[0]) : missing[0];
-  if (lacking !== undefined && keeper === undefined)
+  if (lacking !== undefined && owner === undefined)
     throw missingFile(source, lacking, join(directory, lacking));
   const toGiven = ({ kind, name, text }: GivenFile): GivenFile => ({ kind, name, text });
   const present = named.filter(({ isMissing }) => !isMissing).map(toGiven);
@@ -70,7 +70,7 @@ export async function readLocalUnit(
     unit: { ...unit, warnings: [...unit.warnings, ...ofFiles] },
     source,
     files: [...dropIns.values(), ...present],
-    ...(keeper === undefined ? {} : { secretsOf: keeper }),
+    ...(owner === undefined ? {} : { secretsOf: owner }),
   };
 }
 
@@ -101,7 +101,7 @@ export function instanceOf(name: string, template: UnitView & { readonly text: s
   };
 }
 
-/** The cluster never shows a secret, so only the cluster can compare its contents. */
+/** The cluster never returns a secret, so only the cluster can compare it. */
 export const hasSecrets = ({ unit }: LocalUnit): boolean => unit.attachments.some(({ isSecret }) => isSecret);
 
 /** Names the secrets that are sent with the unit. The cluster reports that one of them differs, but not which. */

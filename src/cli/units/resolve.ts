@@ -129,7 +129,7 @@ export const submissionOf = ({ name, known, local }: Candidate): SubmitRequest["
   ...(local?.routesOf === undefined ? {} : { routesOf: [...local.routesOf] }),
 });
 
-/** Something that the author of a unit should know. `at` is a file, usually with a line. */
+/** A warning for the author of a unit. `at` is a file, usually with a line. */
 export interface Warning {
   readonly at: string | null;
   readonly message: string;
@@ -155,7 +155,7 @@ export function warningsIn(
 export const describeWarning = ({ at, message }: Warning): string =>
   `Warning: ${at === null ? "" : `${at}: `}${message}`;
 
-/** Tells what the author of the units should know, first what was found here, then what the cluster has answered. */
+/** Prints the warnings of the client, and then those of the cluster. */
 export function tellLocalWarnings(candidates: readonly Candidate[]): void {
   for (const warning of localWarningsOf(candidates)) tell(describeWarning(warning));
 }

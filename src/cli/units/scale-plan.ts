@@ -32,10 +32,13 @@ function numberOf(template: string, name: string): number | undefined {
 }
 
 /** Why destroying an instance may lose data; undefined: it has no data of its own. */
-export function lossOf({ name, isExclusive }: UnitView, savers: readonly BackupUnit[]): string | undefined {
+export function lossOf(
+  { name, isExclusive }: UnitView,
+  backupUnits: readonly BackupUnit[],
+): string | undefined {
   const { template } = parseUnitName(name);
-  const saver = savers.find(({ of }) => of === name || of === template);
-  if (saver) return `it has data that ${saver.by} backs up`;
+  const backupUnit = backupUnits.find(({ of }) => of === name || of === template);
+  if (backupUnit) return `it has data that ${backupUnit.by} backs up`;
   return isExclusive ? "it is exclusive and may have data" : undefined;
 }
 

@@ -17,7 +17,7 @@ export const matchesUnit = (pattern: string, name: string): boolean =>
 
 /**
  * Replaces each pattern by the names of the known units that match; names are unchanged. A pattern matches templates only if it
- * says so (`app@.*`), because verbs for instances do not work on them.
+ * says so (`app@.*`), because commands for instances do not work on them.
  * @throws FlotillaError `unit-not-found` for a pattern that matches nothing
  */
 export async function expandGlobs(client: Client, given: readonly string[]): Promise<string[]> {

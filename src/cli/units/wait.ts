@@ -5,11 +5,12 @@ import { showProgress } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
 import { throwOnFailures } from "./failures.ts";
 
-/** What a verb waits for: fleet's three states, a stop, or the end of a destroyed unit. */
+/** What a command waits for: fleet's three states, a stop, or the end of a destroyed unit. */
 export type Goal = "loaded" | "launched" | "stopped" | "inactive" | "gone";
 
 /**
- * How far a unit is. Some states only look final, so a verdict other than `waiting` counts once it has held for `afterMs`.
+ * The progress of a unit toward a goal. A state may be transient, so a verdict other than `waiting` counts only after
+ * `afterMs`.
  */
 export type Verdict =
   | { readonly kind: "waiting" }
@@ -21,7 +22,7 @@ export type Verdict =
   | { readonly kind: "needed"; readonly afterMs: number }
   /** It is placed, but starts only when the machines of a restored cluster are adopted or confirmed dead. */
   | { readonly kind: "held"; readonly afterMs: number }
-  /** It runs, but with its former contents. */
+  /** It runs, but was rolled back to its previous definition. */
   | { readonly kind: "undone"; readonly afterMs: number }
   | { readonly kind: "failed"; readonly afterMs: number; readonly on: Observed | undefined };
 
@@ -69,7 +70,7 @@ const fitsUnavailableMachine = ({ reasons }: UnitView): boolean =>
     reasons.every((reason) => reason.machine !== machine || reason.constraint === "status"),
   );
 
-/** Judges a unit whose new contents did not start, so that it should run with the former ones again. */
+/** Judges a unit that is being rolled back, because its new definition failed to start. */
 function judgeUndone({ undone: _, ...unit }: UnitView, machines: readonly string[]): Verdict {
   const former = judge(unit, "launched", machines);
   return former.kind === "reached" ? { ...former, kind: "undone" } : former;
@@ -110,7 +111,10 @@ function orProblem(unit: UnitView, verdict: Verdict, machineId?: string): Verdic
 const observedOn = (unit: UnitView | undefined, machineId: string | undefined): Observed | undefined =>
   unit?.observed.find(({ machine }) => machine.id === machineId);
 
-/** The machine where a unit runs since its last start, even if the move or trial goes on; undefined: nowhere, or it is global. */
+/**
+ * The machine where a unit runs since its last start, even during a move or verification; undefined if none, or for a
+ * global unit.
+ */
 export function runsOn(unit: UnitView | undefined): string | undefined {
   const on = observedOn(unit, unit?.machine?.id);
   return unit && on && statusOn(unit, on).state === "ready" ? on.machine.id : undefined;
@@ -154,7 +158,7 @@ function judgeLaunched(unit: UnitView, on: Observed): Verdict {
   }
 }
 
-export interface Wait {
+interface Wait {
   readonly names: readonly string[];
   readonly goal: Goal;
   readonly timeoutMs: number;
@@ -183,7 +187,7 @@ const pauseMs = (units: number): number => Math.max(10, Math.min(250, units));
 export async function waitForUnits(session: Session, wait: Wait): Promise<UnitFailure[]> {
   const { client, clock } = session;
   const deadlineMs = clock.now() + wait.timeoutMs;
-  const shortfalls: UnitFailure[] = [];
+  const failures: UnitFailure[] = [];
   const held = new Map<string, Held>();
   const open = new Set(wait.names);
   const revised = new Set(wait.revised);
@@ -213,13 +217,13 @@ export async function waitForUnits(session: Session, wait: Wait): Promise<UnitFa
       }
       open.delete(name);
       if (verdict.kind === "reached") wait.onReached?.(name, unit);
-      else shortfalls.push({ name, unit, goal: wait.goal, verdict, isLate: now.leftMs > 0 });
+      else failures.push({ name, unit, goal: wait.goal, verdict, isLate: now.leftMs > 0 });
     }
     showProgress(describeProgress([...open].map((name) => byName.get(name))));
     if (open.size > 0) await sleep(clock, pauseMs(open.size));
   }
   showProgress(undefined);
-  return shortfalls;
+  return failures;
 }
 
 /** Like waitForUnits, but throws an error about the units that do not reach the goal. */
@@ -227,7 +231,7 @@ export async function expectGoal(session: Session, wait: Wait): Promise<void> {
   await throwOnFailures(session, await waitForUnits(session, wait), wait.timeoutMs);
 }
 
-/** Waits for those of these launched units that are suspect now, and returns the ones that fall short. */
+/** Waits for the launched units that appear to be failing, and returns those that do not recover. */
 export async function failuresAmong(
   session: Session,
   candidates: readonly string[],

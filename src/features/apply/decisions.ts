@@ -4,12 +4,12 @@ import { isRunning } from "../../core/reconcile/plan.ts";
 import type { Wanted } from "../../core/reconcile/wanted.ts";
 import type { ShownUnit, SurveyedUnit, UnitSurvey } from "./scripts.ts";
 
-/** Something about a unit on a machine that the cluster has not done. */
-export interface Drift {
+/** A difference between a unit on a machine and what the cluster installed. */
+interface Drift {
   readonly kind: "file" | "override" | "masked" | "not-loaded" | "stopped" | "started";
   readonly path: string | undefined;
   readonly message: string;
-  /** The text that the cluster has pushed, and the one that is there; undefined for a secret, or if there is none. */
+  /** The installed text and the actual text; undefined for a secret or a missing file. */
   readonly pushed?: string | undefined;
   readonly found?: string | undefined;
 }

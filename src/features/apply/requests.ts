@@ -26,9 +26,8 @@ export interface PlannedRequest {
 }
 
 /**
- * Passes requests through the checks of the real ones, one after the other, on a copy of the state. It assumes that each
- * request succeeds on the machines.
- * @throws FlotillaError what the first refused request would be answered with
+ * Validates requests in order on a copy of the state, assuming that each succeeds on the machines.
+ * @throws FlotillaError the error of the first refused request
  */
 export async function dryRun(
   { leader: real, expectSpace }: RequestContext,
@@ -119,15 +118,15 @@ function createCopy({ state, catalog }: View) {
   };
 }
 
-/** What would become of a submitted unit. */
+/** The predicted result of submitting a unit. */
 export interface Checked {
   readonly name: string;
   readonly outcome: Outcome;
-  /** Why it could not stay on its machine with the new contents. */
+  /** Why the new definition would move the unit off its machine. */
   readonly leaves?: string;
 }
 
-/** What a submit with `replace` would do to these units. It refuses what that would refuse, and changes nothing. */
+/** Predicts a submission with `replace`, including its errors. Changes nothing. */
 export async function checkUnits(leader: Leader, given: readonly GivenUnit[]): Promise<readonly Checked[]> {
   const { view } = leader;
   const checked: Checked[] = [];

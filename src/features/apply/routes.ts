@@ -87,7 +87,7 @@ export const checkRoutes = [
   }),
 ];
 
-/** The units as this caller may have them checked. */
+/** Restricts the check to what the caller is allowed to learn. */
 async function admit(
   {
     leading,
@@ -96,14 +96,14 @@ async function admit(
   }: { readonly leading: Leading; readonly role: Role; readonly isAnybody: boolean },
   units: readonly GivenUnit[],
 ): Promise<readonly GivenUnit[]> {
-  // The answer says whether a guess at hidden values is right.
+  // The response would reveal whether a guess at a hidden value is right.
   if (isAnybody)
     throw new FlotillaError("forbidden", "permission denied: a token or a certificate is required");
   await confirmed(leading);
   return includes(role, "operate") ? units : units.map(withKnownSecrets(leading));
 }
 
-/** Whoever may only read must not find out secrets by trying: theirs are taken to be what the cluster has. */
+/** Replaces the submitted secrets by the stored ones, so that a reader cannot guess secrets. */
 const withKnownSecrets =
   ({ leader: { view } }: Leading) =>
   (unit: GivenUnit): GivenUnit => {
@@ -119,11 +119,8 @@ const MACHINES_AT_ONCE = 4;
 
 type Survey = (machine: MachineRecord, units: readonly SurveyedUnit[]) => Promise<UnitSurvey>;
 
-/** Looks on every machine for what the cluster has not done there. */
-export async function driftIn(
-  leader: Leader,
-  survey: Survey,
-): Promise<Pick<DriftAnswer, "drifts" | "unreached">> {
+/** Checks every machine for drift. */
+async function driftIn(leader: Leader, survey: Survey): Promise<Pick<DriftAnswer, "drifts" | "unreached">> {
   const inTurn = limitConcurrency(MACHINES_AT_ONCE);
   const machines = [...leader.view.state.machines.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
   const found = await Promise.all(
@@ -157,7 +154,7 @@ async function driftOn(
     machine,
     [...before].map(([name, wanted]) => surveyedUnit(name, wanted)),
   );
-  // What the cluster has changed meanwhile is no drift.
+  // A concurrent change by the cluster is not drift.
   const after = settledOn(leader, machine.id);
   const isSame = (name: string, { generation, text }: Present) =>
     after.get(name)?.generation === generation && after.get(name)?.text === text;
@@ -180,7 +177,7 @@ async function driftOn(
 
 type Present = Exclude<Wanted, { kind: "absent" }>;
 
-/** The units on a machine that are where the cluster wants them, as far as the leader knows. */
+/** The units on a machine that are in their desired state, as far as the leader knows. */
 function settledOn({ view, controllers }: Leader, machine: string): ReadonlyMap<string, Present> {
   const units = controllers.get(machine)?.units;
   const settled = new Map<string, Present>();
@@ -193,8 +190,8 @@ function settledOn({ view, controllers }: Leader, machine: string): ReadonlyMap<
   return settled;
 }
 
-/** Has the leader push files again where others were found. What the machine has of its own stays. */
-export function pushAgain({ controllers }: Pick<Leader, "controllers">, drifts: DriftAnswer["drifts"]): void {
+/** Makes the leader reinstall modified files. Local additions on the machine are kept. */
+function pushAgain({ controllers }: Pick<Leader, "controllers">, drifts: DriftAnswer["drifts"]): void {
   for (const { unit, machine, kind } of drifts) {
     if (kind !== "file" && kind !== "not-loaded") continue;
     const controller = controllers.get(machine.id);
@@ -232,7 +229,7 @@ const repairRequest = z.strictObject({
 });
 export type DriftAnswer = Of<typeof driftAnswer>;
 
-export const driftRoutes = [
+const driftRoutes = [
   route("GET /v1/drift", "operate", {
     summary: "Compare the machines with the cluster state",
     answer: driftAnswer,
@@ -259,7 +256,7 @@ export const driftRoutes = [
 const routes = [...checkRoutes, ...driftRoutes];
 
 const machineRequests = (to: ConnectOptionsOf) => ({
-  /** Looks at units there, as they really are. */
+  /** Reads the actual state of units on the machine. */
   survey: (machine: MachineRecord, units: readonly SurveyedUnit[]) =>
     overSsh(to(machine), (connection) => surveyUnits(connection, units)),
 });

@@ -4,7 +4,7 @@ import { asRoot } from "../../core/machine/ssh/shell.ts";
 import type { Connection } from "../../core/machine/ssh/ssh.ts";
 import { FlotillaError } from "../../util/error.ts";
 
-/** A unit that is looked at, with the files that the cluster has pushed for it. */
+/** A unit to inspect, with the files that the cluster installed for it. */
 export interface SurveyedUnit {
   readonly name: string;
   readonly paths: readonly string[];
@@ -21,7 +21,7 @@ export interface ShownUnit {
   readonly needDaemonReload: boolean;
 }
 
-/** The units of a machine as they really are there. */
+/** The actual state of units on a machine. */
 export interface UnitSurvey {
   /** Templates are missing: systemd loads only their instances. */
   readonly shown: ReadonlyMap<string, ShownUnit>;
@@ -32,7 +32,6 @@ export interface UnitSurvey {
 const outputBytesMax = 32 * 2 ** 20;
 const properties = "LoadState,ActiveState,SubState,FragmentPath,DropInPaths,NeedDaemonReload";
 
-/** Looks at units on a machine. */
 export async function surveyUnits(
   connection: Connection,
   units: readonly SurveyedUnit[],

@@ -113,7 +113,7 @@ export function createArtifacts(context: LeaderContext, onProgress: () => void):
   const electedMs = clock.now();
 
   const problem = (machine: string, hash: string): unknown => problems.get(`${machine} ${hash}`)?.error;
-  const isResting = (machine: string, { artifact }: ArtifactUse): boolean =>
+  const isBackingOff = (machine: string, { artifact }: ArtifactUse): boolean =>
     (problems.get(`${machine} ${artifact.hash}`)?.untilMs ?? 0) > clock.now();
   const decide = (machine: MachineRecord): Task | undefined => {
     const [needed, facts] = [uses.all(), inventory.facts()];
@@ -123,7 +123,7 @@ export function createArtifacts(context: LeaderContext, onProgress: () => void):
     const hash = [...stored.keys()].find(uses.isUnused);
     if (hash !== undefined) return { do: "remove", hash };
     return needed.flatMap(
-      (use) => (!isResting(machine.id, use) && decideDelivery(facts, use, machine)) || [],
+      (use) => (!isBackingOff(machine.id, use) && decideDelivery(facts, use, machine)) || [],
     )[0];
   };
   const queue = createQueue<Task>(context, {
@@ -239,16 +239,16 @@ function createInventory(context: LeaderContext) {
 }
 
 /** How long an artifact is kept for a client that is about to submit its unit. That client may have asked an earlier leader. */
-export const RESERVED_MS = 15 * 60_000;
+const RESERVED_MS = 15 * 60_000;
 
-export type ArtifactUses = ReturnType<typeof createArtifactUses>;
+type ArtifactUses = ReturnType<typeof createArtifactUses>;
 
 /** Tracks which artifacts the cluster needs. */
 function createArtifactUses({ view, clock }: LeaderContext) {
   const byUnit = new Map<string, readonly ArtifactUse[]>();
   const examined = new WeakSet<UnitRecord>();
   const reserved = new Map<string, { readonly uses: readonly ArtifactUse[]; readonly untilMs: number }>();
-  /** The artifacts whose fate this leader knows. Others are kept at first. */
+  /** The artifacts that this leader has tracked. Others are kept at first. */
   const known = new Set<string>();
   const electedMs = clock.now();
 

@@ -14,7 +14,7 @@ import { type Artifact, artifactOf, mentionsArtifact } from "./options.ts";
 import type { StoredArtifact } from "./scripts.ts";
 
 /** A path in an artifact that the start of a service uses. */
-export interface UsedPath {
+interface UsedPath {
   /** What follows `${ARTIFACT}/`; empty for the artifact itself. */
   readonly path: string;
   readonly role: "program" | "directory" | "argument";
@@ -130,7 +130,7 @@ export function expectUsable(unit: Unit, artifact: Artifact, used: UsedPath, fou
   if (fault) throw cannotRun(unit, used.path, fault);
 }
 
-/** What a machine needs to execute a file that begins so: absolute paths, and names that `env` looks for. */
+/** The interpreters that a file with these first bytes needs: absolute paths, and names that `env` searches for. */
 export function interpretersOf(head: string): string[] {
   if (head.startsWith("\x7fELF")) return /\0(\/[\w./+-]*\/ld[\w.-]*\.so[.\d]*)\0/.exec(head)?.slice(1) ?? [];
   const [, path, name] = /^#![ \t]*(\/\S+)(?:[ \t]+(?:-S[ \t]+)?(\w[\w.+-]*)(?!\S))?/.exec(head) ?? [];
@@ -138,7 +138,7 @@ export function interpretersOf(head: string): string[] {
 }
 
 /** What the machines store, by machine and hash. A machine that is not reachable or not listed yet has no entry. */
-export type Holdings = ReadonlyMap<string, ReadonlyMap<string, StoredArtifact>>;
+type Holdings = ReadonlyMap<string, ReadonlyMap<string, StoredArtifact>>;
 
 export interface ArtifactFacts {
   readonly view: View;

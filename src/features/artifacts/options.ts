@@ -8,8 +8,8 @@ import {
 } from "../../core/unit/option.ts";
 import { listOf, type ParseContext, warn } from "../../core/unit/parse-context.ts";
 
-/** What Artifact= says. */
-export interface ArtifactOption {
+/** The value of Artifact=. */
+interface ArtifactOption {
   /** A URL, or a path relative to the unit file. */
   readonly source: string;
   readonly isUrl: boolean;
@@ -34,7 +34,7 @@ export const mentionsArtifact = (text: string): boolean => /^\s*Artifact\b/m.tes
 const archiveSuffix = /\.(tar(\.(gz|xz|zst|bz2))?|tgz)$/;
 
 /** Specifiers are not expanded, because URLs contain `%`. @throws FlotillaError `flotilla-option-invalid` */
-export function readArtifact(ctx: OptionContext): ArtifactOption | undefined {
+function readArtifact(ctx: OptionContext): ArtifactOption | undefined {
   const item = listOf(ctx, "X-Flotilla", "Artifact").at(-1);
   if (!item) return undefined;
   const refuse = (problem: string, hint: string): never => {

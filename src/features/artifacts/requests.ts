@@ -60,7 +60,7 @@ export async function expectRunnableOn(
   await Promise.all([...stores].map((entry) => inTurn(() => expectInterpreters(entry))));
 }
 
-/** How far an artifact has come. */
+/** The progress of an artifact's distribution. */
 export interface Delivery {
   readonly hash: string;
   /** The machine to which the client has to upload the file, because no reachable machine has it. */
@@ -106,8 +106,8 @@ export async function missingArtifacts(leader: Leader, given: readonly GivenUnit
 }
 
 /**
- * Has the artifacts of these units copied to every reachable machine that may run them, and waits up to `limitMs` for that.
- * @throws FlotillaError `artifact-...` if a machine cannot take or run an artifact that is new to the cluster
+ * Copies the artifacts of these units to every reachable machine that may run them, waiting up to `limitMs`.
+ * @throws FlotillaError `artifact-...` if a machine cannot store or run an artifact that is new to the cluster
  */
 export async function deliverArtifacts(
   leader: Leader,
@@ -168,13 +168,13 @@ function deliveryOf(
   const failed = unlisted.find(artifacts.listProblem);
   if (failed !== undefined) throw refusalOf(artifacts.listProblem(failed), failed);
   if (unlisted.length > 0) return { hash, uploadTo: null, pending: unlisted };
-  const keepers = reachable.filter((machine) => uses.some((use) => mustStore(facts, use, machine)));
+  const holders = reachable.filter((machine) => uses.some((use) => mustStore(facts, use, machine)));
   if (!source) {
-    const first = keepers[0] ?? reachable[0];
+    const first = holders[0] ?? reachable[0];
     if (!first) throw new FlotillaError("artifact-missing", "no machine is available to store the artifact");
-    return { hash, uploadTo: first.id, pending: keepers.map(({ id }) => id) };
+    return { hash, uploadTo: first.id, pending: holders.map(({ id }) => id) };
   }
-  const pending = keepers.filter((machine) => uses.some((use) => decideDelivery(facts, use, machine)));
+  const pending = holders.filter((machine) => uses.some((use) => decideDelivery(facts, use, machine)));
   for (const { id } of pending) {
     const problem = artifacts.problem(id, hash);
     if (!problem) continue;
@@ -193,7 +193,7 @@ export function refusalOf(error: unknown, machine: string, at?: string): Flotill
 }
 
 /** Refuses definitions whose artifacts are not on the machines yet. @throws FlotillaError `artifact-...` */
-export async function requireArtifacts(leader: Leader, given: readonly GivenUnit[]): Promise<void> {
+async function requireArtifacts(leader: Leader, given: readonly GivenUnit[]): Promise<void> {
   const deliveries = await deliverArtifacts(leader, given, REQUIRE_MS);
   const missing = deliveries.find(({ uploadTo, pending }) => uploadTo !== null || pending.length > 0);
   if (!missing) return;

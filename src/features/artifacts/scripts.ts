@@ -21,12 +21,12 @@ export interface StoredArtifact {
 }
 
 /** Runs a command on the machine as root. */
-export type RunOnMachine = (
+type RunOnMachine = (
   argv: readonly string[],
   stdin?: Buffer,
 ) => Promise<{ readonly exitCode: number | undefined; readonly bytes: Buffer; readonly stderr: string }>;
 
-/** Files travel in pieces, so that memory use is constant and other work has its turn in between. */
+/** Files are transferred in pieces, so that memory use is constant and other work can proceed in between. */
 export const PIECE_BYTES = 2 * 2 ** 20;
 
 export type ArtifactStore = ReturnType<typeof openArtifactStore>;
@@ -52,7 +52,10 @@ export function openArtifactStore(run: RunOnMachine, directory: string = artifac
         ]),
       );
     },
-    /** Reads one piece of a file of `size` bytes. A copy made of short pieces would never be complete, and begin again for ever. */
+    /**
+     * Reads one piece of a file of `size` bytes. A short piece is an error, because the copy would otherwise restart
+     * forever.
+     */
     read: async (hash: string, size: number, offset: number): Promise<Buffer> => {
       const length = Math.min(PIECE_BYTES, size - offset);
       const piece = await call(["read", hash, offset, length]);
@@ -72,7 +75,7 @@ export function openArtifactStore(run: RunOnMachine, directory: string = artifac
     /** What the installed artifact has at each of the paths. */
     inspect: async ({ hash, name }: Artifact, paths: readonly string[]): Promise<Found[]> =>
       (await call(["inspect", hash, name, ...paths])).toString().split("\n", paths.length).map(parseFound),
-    /** Those of the programs that are not installed. */
+    /** The given programs that are not installed. */
     absent: async (programs: readonly string[]): Promise<string[]> =>
       (await call(["absent", ...programs])).toString().split("\n").filter(Boolean),
     remove: async (hash: string): Promise<void> => void (await call(["remove", hash])),

@@ -15,22 +15,22 @@ import type { BackupView } from "../datasets/routes/backup-view.ts";
 import { templateOfPrimaryUnit } from "../replica-sets/options.ts";
 import type { GroupLossView, MachineLossView, ReadyAnswer, WhyAnswer } from "./routes.ts";
 
-/** More reasons of one kind are shown as one: a hundred machines may each have another amount of memory left. */
+/** More reasons of one kind are summarized, because a hundred machines may each report a different amount of free memory. */
 const OF_A_KIND_MAX = 3;
-/** So many names stand before "and N more". */
+/** Number of names before "and N more". */
 const NAMES_MAX = 3;
 
 /** `a, b, c and 97 more` */
-export function someOf(names: readonly string[], max = NAMES_MAX): string {
+function someOf(names: readonly string[], max = NAMES_MAX): string {
   if (names.length <= max + 1) return names.join(", ");
   return `${names.slice(0, max).join(", ")} and ${names.length - max} more`;
 }
 
 /** A machine within a sentence: its name, or else what fleetctl prints. */
-export const shortName = (machine: MachineRef): string => machine.name ?? formatMachine(machine);
+const shortName = (machine: MachineRef): string => machine.name ?? formatMachine(machine);
 
-/** Each reason once, behind the machines that it counts for: `m2, m3: MachineMetadata=: web.service wants disk=ssd`. */
-export function foldReasons(reasons: readonly Reason[]): string[] {
+/** Lists each reason once, after the machines to which it applies: `m2, m3: MachineMetadata=: web.service wants disk=ssd`. */
+function foldReasons(reasons: readonly Reason[]): string[] {
   const kinds = new Map<string, Map<string, string[]>>();
   for (const { machine, machineName, constraint, message } of reasons) {
     const messages = kinds.get(constraint) ?? new Map<string, string[]>();
@@ -57,10 +57,10 @@ interface Options {
   readonly json?: boolean;
 }
 
-/** What members of older versions do not send. */
-const missingBefore: Partial<ReadyAnswer> = { failing: [], badBackups: [], problems: [] };
+/** Defaults for fields that older members do not send. */
+const olderMemberDefaults: Partial<ReadyAnswer> = { failing: [], badBackups: [], problems: [] };
 
-/** Only what concerns these units. */
+/** Restricts the report to these units. */
 function about(answer: ReadyAnswer, patterns: readonly string[]): ReadyAnswer {
   const isMeant = (unit: string) => patterns.some((pattern) => matchesUnit(pattern, unit));
   const has = ({ units }: { readonly units: readonly string[] }) => units.some(isMeant);
@@ -84,7 +84,7 @@ async function ready(given: string | undefined, { unit, look, json }: Options, s
   const machine = given === undefined ? undefined : await askForMachine(client, given);
   showProgress("simulating machine failures");
   const whole = {
-    ...missingBefore,
+    ...olderMemberDefaults,
     ...(await client.call("GET /v1/ready", { query: { machine: machine?.id, look } })),
   };
   const answer = unit === undefined ? whole : about(whole, unit);
@@ -116,10 +116,10 @@ verification, or if the cluster has a critical problem.`,
     .action(ready);
 }
 
-/** So many services are named in the first lines. */
+/** Number of services named in the summary. */
 const NAMED_MAX = 10;
 
-/** What does not survive, by the first unit of each group. */
+/** The groups that would not survive, by their first unit. */
 export function lostIn({ machines, waiting, failing }: ReadyAnswer): ReadonlySet<string> {
   const groups = machines.flatMap(({ groups }) => groups);
   const firstOf = new Map(groups.flatMap(({ units }) => units.map((unit) => [unit, units[0] ?? unit])));
@@ -131,14 +131,14 @@ export function lostIn({ machines, waiting, failing }: ReadyAnswer): ReadonlySet
 /** m2 comes before m10. */
 const byName = new Intl.Collator("en", { numeric: true });
 
-/** The short answer, and then machine by machine. */
+/** A summary, followed by the details for each machine. */
 export function describeReady(answer: ReadyAnswer, nowMs: number): string[] {
   const { waiting, failing, lateBackups, badBackups, silent } = answer;
   const machines = answer.machines.toSorted((a, b) =>
     byName.compare(shortName(a.machine), shortName(b.machine)),
   );
   const all = [...machines.flatMap(({ groups }) => groups), ...waiting, ...failing];
-  const groups = new Map(all.map(({ units }) => [units[0] ?? "", callGroup(units)]));
+  const groups = new Map(all.map(({ units }) => [units[0] ?? "", formatGroup(units)]));
   const lost = lostIn(answer);
   const names = [...groups].flatMap(([first, name]) =>
     lost.has(first) ? [name.includes(",") ? `(${name})` : name] : [],
@@ -151,11 +151,11 @@ export function describeReady(answer: ReadyAnswer, nowMs: number): string[] {
       (problem) => `${problem.severity === "critical" ? "Critical" : "Warning"}: ${describeProblem(problem)}`,
     ),
     ...waiting.flatMap(({ units, reasons }) => [
-      `${callGroup(units)} is not running on any machine; run flotillactl why ${units[0]}`,
+      `${formatGroup(units)} is not running on any machine; run flotillactl why ${units[0]}`,
       ...indented(foldReasons(reasons), 1),
     ]),
     ...failing.flatMap(({ units, unit, machine, problem }) => [
-      `${callGroup(units)} is failing; run flotillactl why ${unit}`,
+      `${formatGroup(units)} is failing; run flotillactl why ${unit}`,
       `  ${shortName(machine)}: ${problem}`,
     ]),
     ...lateBackups.map(({ unit, by, at }) => {
@@ -200,7 +200,7 @@ function summarize({ machines }: ReadyAnswer, total: number, lost: readonly stri
 }
 
 /** `app-redis.service with mnt-data.mount` */
-function callGroup(units: readonly string[]): string {
+function formatGroup(units: readonly string[]): string {
   const services = units.filter((unit) => unit.endsWith(".service"));
   const others = units.filter((unit) => !services.includes(unit));
   if (services.length === 0 || others.length === 0) return someOf(units);
@@ -232,7 +232,7 @@ function describeLoss({
     ...[...targets.values()].flatMap((target) => {
       const going = groups.filter(({ to }) => to?.id === target.id);
       return [
-        `  to ${shortName(target)}: ${going.map(callArrival).join(", ")}`,
+        `  to ${shortName(target)}: ${going.map(formatArrival).join(", ")}`,
         ...going.flatMap(({ mounts }) =>
           mounts.map(({ unit, problem }) => `    cannot mount ${unit} on ${shortName(target)}: ${problem}`),
         ),
@@ -244,7 +244,7 @@ function describeLoss({
         ),
         ...going.flatMap(({ units, takeoverMs }) =>
           takeoverMs
-            ? `    FailoverDelay= makes ${callGroup(units)} wait about ${Math.ceil(takeoverMs / 1000)} s`
+            ? `    FailoverDelay= makes ${formatGroup(units)} wait about ${Math.ceil(takeoverMs / 1000)} s`
             : [],
         ),
         ...going.flatMap(describeData),
@@ -252,19 +252,19 @@ function describeLoss({
     }),
     ...groups
       .filter(({ to }) => to === null)
-      .flatMap((group) => [...describeStay(group, isLeaderless), ...describeData(group)]),
+      .flatMap((group) => [...describeUnplaced(group, isLeaderless), ...describeData(group)]),
     ...(stops.length > 0
       ? [`  exclusive units on other machines would also stop: ${someOf(stops, NAMED_MAX)}`]
       : []),
   ];
 }
 
-/** Most units start at once. Where one takes long, that counts. */
+/** A start time is reported only above this threshold. */
 const LONG_START_MS = 1_000;
-const callArrival = ({ units, startMs }: GroupLossView): string =>
+const formatArrival = ({ units, startMs }: GroupLossView): string =>
   startMs === null || startMs < LONG_START_MS
-    ? callGroup(units)
-    : `${callGroup(units)} (plus ${formatTimeSpan(startMs)} to start)`;
+    ? formatGroup(units)
+    : `${formatGroup(units)} (plus ${formatTimeSpan(startMs)} to start)`;
 
 const indented = (lines: readonly string[], depth: number) =>
   lines.map((line) => `${"  ".repeat(depth)}${line}`);
@@ -273,16 +273,16 @@ const indented = (lines: readonly string[], depth: number) =>
 const promotedSet = ({ units, survives }: GroupLossView): string | undefined =>
   survives ? units.map(templateOfPrimaryUnit).find((template) => template !== undefined) : undefined;
 
-function describeStay(group: GroupLossView, isLeaderless: boolean): string[] {
+function describeUnplaced(group: GroupLossView, isLeaderless: boolean): string[] {
   const { units, reasons, replicas } = group;
   if (promotedSet(group)) return [`  ${promotedSet(group)} fails over to a standby without losing a write`];
   if (
     replicas?.left &&
     !reasons.some(({ machine, constraint }) => machine === null && constraint === "PrimaryHook=")
   )
-    return [`  ${replicas.left} of ${replicas.desired} replicas remain without ${callGroup(units)}`];
+    return [`  ${replicas.left} of ${replicas.desired} replicas remain without ${formatGroup(units)}`];
   const why = reasons.length > 0 ? foldReasons(reasons) : ["there is no other machine"];
-  return [`  no failover target: ${callGroup(units)}`, ...(isLeaderless ? [] : indented(why, 2))];
+  return [`  no failover target: ${formatGroup(units)}`, ...(isLeaderless ? [] : indented(why, 2))];
 }
 
 const describeData = ({ data }: GroupLossView): string[] =>
@@ -303,7 +303,7 @@ async function why(given: string, { json }: { readonly json?: boolean }, self: C
   const { name } = await selectUnit(session.client, given);
   const answer = await session.client.call("GET /v1/units/:name/why", { path: { name } });
   if (json) return printJson(answer);
-  const seen = telling(answer.unit);
+  const seen = mainObservation(answer.unit);
   const journal =
     seen && processStatus(seen).state === "failed" ? await journalTailOf(session, name, seen.machine.id) : [];
   print(explain(answer, journal, session.clock.wall()).join("\n"));
@@ -316,13 +316,15 @@ function defineWhy(command: Command): void {
     .action(why);
 }
 
-/** Sentences about a unit, each with the command to go on. `journal` is the end of its journal, if it fails. */
+/** Explains a unit, with suggested commands. `journal` is the end of its journal, if it has failed. */
 export function explain(answer: WhyAnswer, journal: readonly string[], nowMs: number): string[] {
   const { unit } = answer;
   return [
-    ...sayState(answer, nowMs),
-    ...sayTrouble(unit, journal),
-    ...(unit.isTemplate || unit.isDestroyed ? [] : [...sayPlace(answer), ...sayOthers(answer)]),
+    ...explainState(answer, nowMs),
+    ...explainProblems(unit, journal),
+    ...(unit.isTemplate || unit.isDestroyed
+      ? []
+      : [...explainPlacement(answer), ...explainOtherMachines(answer)]),
     ...(unit.failoverDelayMs
       ? [
           `Failover delay: ${unit.failoverDelayMs / 1000} s. It keeps running through interruptions up to that length.`,
@@ -331,34 +333,34 @@ export function explain(answer: WhyAnswer, journal: readonly string[], nowMs: nu
     ...(unit.backup
       ? [
           `Last successful backup: ${formatBackup(unit.backup, nowMs)}, by ${unit.backup.by}.`,
-          ...sayVerification(unit.name, unit.backup, nowMs),
+          ...explainVerification(unit.name, unit.backup, nowMs),
         ]
       : []),
-    ...sayEvents(answer),
+    ...explainEvents(answer),
   ];
 }
 
-function sayVerification(unit: string, backup: BackupView, nowMs: number): string[] {
+function explainVerification(unit: string, backup: BackupView, nowMs: number): string[] {
   const { problem, verifiedSnapshot } = backup;
   if (problem === null) return [`Last verified: ${formatVerified(backup, nowMs)}.`];
   const last = verifiedSnapshot === null ? "" : ` The last verified snapshot is ${verifiedSnapshot}.`;
-  return [`The last backup verification failed: ${problem}.${last}`, then(`backup verify ${unit}`)];
+  return [`The last backup verification failed: ${problem}.${last}`, suggest(`backup verify ${unit}`)];
 }
 
-const then = (command: string): string => `    flotillactl ${command}`;
+const suggest = (command: string): string => `    flotillactl ${command}`;
 
-/** The copy of which one most wants to know: the one that fails, else one that runs. */
-export const telling = ({ observed }: UnitView): Observed | undefined =>
+/** The most informative observation of a unit: a failed one, or else a running one. */
+const mainObservation = ({ observed }: UnitView): Observed | undefined =>
   observed.find((on) => processStatus(on).state === "failed") ?? observed.find(isRunning) ?? observed[0];
 
-function sayState({ unit, stays, machineProblem }: WhyAnswer, nowMs: number): string[] {
+function explainState({ unit, stays, machineProblem }: WhyAnswer, nowMs: number): string[] {
   const { name, desired, machine, observed, rests } = unit;
   if (unit.isTemplate)
-    return [`${name} is a template: only its instances run.`, then(`start ${name.replace("@.", "@1.")}`)];
-  if (unit.isGlobal) return sayGlobal(unit);
+    return [`${name} is a template: only its instances run.`, suggest(`start ${name.replace("@.", "@1.")}`)];
+  if (unit.isGlobal) return explainGlobal(unit);
   if (machine === null) {
     if (desired === "inactive" && unit.reasons.length === 0)
-      return [`${name} is not scheduled, because it has not been started.`, then(`start ${name}`)];
+      return [`${name} is not scheduled, because it has not been started.`, suggest(`start ${name}`)];
     return [
       `${name} should be ${desired === "launched" ? "running" : "loaded"}, but is not scheduled on any machine.`,
     ];
@@ -372,40 +374,40 @@ function sayState({ unit, stays, machineProblem }: WhyAnswer, nowMs: number): st
   if (active === "unknown" && machineProblem !== undefined)
     return [
       `The state of ${name} is unknown: ${on} is up, but cannot be used: ${machineProblem}`,
-      then(`ssh ${argumentFor(machine)}`),
+      suggest(`ssh ${argumentFor(machine)}`),
     ];
   if (active === "unknown")
     return [
       `The state of ${name} is unknown: ${on} is unreachable. If the machine is powered off, confirm this to fail over without waiting.`,
-      then(`machine confirm-dead ${argumentFor(machine)}`),
+      suggest(`machine confirm-dead ${argumentFor(machine)}`),
     ];
-  if (rests === "done") return [`${name} completed successfully on ${on}.`, then(`restart ${name}`)];
+  if (rests === "done") return [`${name} completed successfully on ${on}.`, suggest(`restart ${name}`)];
   if (rests === "given-up")
     return [
       `${name} failed too often on ${on} and will not be restarted automatically.`,
-      then(`start ${name}`),
+      suggest(`start ${name}`),
     ];
   if (active === "inactive" && desired !== "launched")
-    return [`${name} is loaded on ${on}${there}, and is not running.`, then(`start ${name}`)];
+    return [`${name} is loaded on ${on}${there}, and is not running.`, suggest(`start ${name}`)];
   const state = { active: "is running", failed: "has failed" }[active] ?? `is ${active}`;
-  return [`${name} ${state} on ${on}${there} (${active}, ${sub}).`, then(`status ${name}`)];
+  return [`${name} ${state} on ${on}${there} (${active}, ${sub}).`, suggest(`status ${name}`)];
 }
 
-function sayGlobal({ name, desired, observed }: UnitView): string[] {
+function explainGlobal({ name, desired, observed }: UnitView): string[] {
   const running = observed
     .filter(({ active }) => active === "active")
     .map(({ machine }) => shortName(machine));
   const now = running.length === 0 ? "is not running on any" : `is running on ${someOf(running)}`;
   const loaded = desired === "loaded" ? ", starts only where another unit requires it," : "";
-  if (desired === "inactive") return [`${name} is global and has not been loaded.`, then(`load ${name}`)];
+  if (desired === "inactive") return [`${name} is global and has not been loaded.`, suggest(`load ${name}`)];
   return [
     `${name} is global: it is loaded on every eligible machine${loaded} and ${now}.`,
-    then(`status ${name}`),
+    suggest(`status ${name}`),
   ];
 }
 
-/** What it waits for, and what is wrong with it. Reasons of other machines come later. */
-function sayTrouble(unit: UnitView, journal: readonly string[]): string[] {
+/** What the unit waits for, and its problems. The reasons of other machines are printed later. */
+function explainProblems(unit: UnitView, journal: readonly string[]): string[] {
   const { name, pending, health, undone, machine } = unit;
   const own = unit.reasons.filter((reason) =>
     unit.isGlobal ? reason.constraint === "machine" : machine !== null || reason.machine === null,
@@ -413,19 +415,19 @@ function sayTrouble(unit: UnitView, journal: readonly string[]): string[] {
   return [
     ...(pending === null ? [] : [`Pending: ${pending}.`]),
     ...foldReasons(own).map((line) => `  ${line}`),
-    ...(undone ? [`Its new revision was rolled back: ${undone.reason}`, then(`cat ${name}`)] : []),
+    ...(undone ? [`Its new revision was rolled back: ${undone.reason}`, suggest(`cat ${name}`)] : []),
     ...(health?.status === "unhealthy"
       ? [`It is unhealthy: ${health.reason ?? "the health check is failing"}`]
       : []),
-    ...sayCollisions(unit),
+    ...explainCollisions(unit),
     ...(health?.code === "check-unable" ? [`Its health check cannot run: ${health.reason}`] : []),
     ...(journal.length > 0
-      ? ["Recent log entries:", ...journal.map((line) => `    | ${line}`), then(`journal ${name}`)]
+      ? ["Recent log entries:", ...journal.map((line) => `    | ${line}`), suggest(`journal ${name}`)]
       : []),
   ];
 }
 
-function sayCollisions({ portCollisions = [] }: UnitView): string[] {
+function explainCollisions({ portCollisions = [] }: UnitView): string[] {
   const others = portCollisions.map(
     ({ unit, port, machine }) => `${unit} (port ${port} on ${shortName(machine)})`,
   );
@@ -433,8 +435,8 @@ function sayCollisions({ portCollisions = [] }: UnitView): string[] {
   return [`It shares a port with ${someOf(others)}. Move or unload one of them, or change its port.`];
 }
 
-/** Why it is there, and where it was before. */
-function sayPlace({ unit, group, stays, others }: WhyAnswer): string[] {
+/** The reason for the unit's placement, and its previous machine. */
+function explainPlacement({ unit, group, stays, others }: WhyAnswer): string[] {
   const [before, present] = stays.length > 1 ? stays : [undefined, stays[0]];
   const { name, machine } = unit;
   const peers = group.filter((one) => one !== name);
@@ -447,12 +449,12 @@ function sayPlace({ unit, group, stays, others }: WhyAnswer): string[] {
   const left =
     cause === undefined ? [] : [`It left ${shortName(before?.machine ?? machine)} because ${cause}.`];
   const isOnly = others.length > 0 && others.every(({ reasons }) => reasons.length > 0);
-  const there = whyThere(present.reason ?? "", shortName(machine), isOnly);
-  return [[...left, ...there].join(" "), then(`history ${name}`), ...together];
+  const there = placementReason(present.reason ?? "", shortName(machine), isOnly);
+  return [[...left, ...there].join(" "), suggest(`history ${name}`), ...together];
 }
 
 /** The scheduler's reason as a sentence. A planned move has been explained before. */
-function whyThere(reason: string, machine: string, isOnly: boolean): string[] {
+function placementReason(reason: string, machine: string, isOnly: boolean): string[] {
   const [, peer] = /^with (.+)$/.exec(reason) ?? [];
   const [, key] = /^spread by (.+)$/.exec(reason) ?? [];
   if (reason === "planned move") return [];
@@ -466,33 +468,33 @@ function whyThere(reason: string, machine: string, isOnly: boolean): string[] {
   return [`It was placed on ${machine}: ${reason || "the reason was not recorded"}.`];
 }
 
-/** A machine as commands take it. */
+/** A machine as a command-line argument. */
 const argumentFor = ({ name, address, id }: MachineRef): string => name ?? (address || id);
 
-function sayOthers({ unit, others, machineProblem }: WhyAnswer): string[] {
+function explainOtherMachines({ unit, others, machineProblem }: WhyAnswer): string[] {
   const free = others.filter(({ reasons }) => reasons.length === 0).map(({ machine }) => machine);
   const [first] = free;
   const refused = foldReasons(others.flatMap(({ reasons }) => reasons));
   const head =
     unit.machine === null && !unit.isGlobal ? "No machine is eligible:" : "Machines that are not eligible:";
   const why = refused.length > 0 ? [head, ...refused.map((line) => `  ${line}`)] : [];
-  // A reason that counts everywhere has been told before.
+  // A reason that applies to all machines has been printed already.
   const isHeldBack = unit.machine === null && unit.reasons.some(({ machine }) => machine === null);
   if (unit.isGlobal || !first || isHeldBack || unit.rests === "done") return why;
   const names = someOf(free.map(shortName));
   if (unit.machine === null) return [`Eligible machines: ${names}.`];
   const canMove = unit.movingTo === null && unit.observed.some(({ active }) => active !== "unknown");
-  const move = canMove ? [then(`move ${unit.name} ${argumentFor(first)}`)] : [];
-  const stays = machineProblem === undefined ? ". Running units are not rebalanced automatically" : "";
-  return [`Other eligible machines: ${names}${stays}.`, ...move, ...why];
+  const move = canMove ? [suggest(`move ${unit.name} ${argumentFor(first)}`)] : [];
+  const note = machineProblem === undefined ? ". Running units are not rebalanced automatically" : "";
+  return [`Other eligible machines: ${names}${note}.`, ...move, ...why];
 }
 
-function sayEvents({ unit, events }: WhyAnswer): string[] {
+function explainEvents({ unit, events }: WhyAnswer): string[] {
   if (events.length === 0) return [];
   const lines = events.map(
     ({ at, message, text = message }) => `  ${new Date(at).toISOString().replace(/\.\d+/, "")} ${text}`,
   );
-  return ["Recent events:", ...lines, then(`events --unit ${unit.name}`)];
+  return ["Recent events:", ...lines, suggest(`events --unit ${unit.name}`)];
 }
 
 export const define = { ready: defineReady, why: defineWhy };

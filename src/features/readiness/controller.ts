@@ -14,26 +14,26 @@ import {
 } from "./decisions.ts";
 import type { Inspection } from "./scripts.ts";
 
-/** So many machines look at once. A hundred at a time would hold up the leases. */
-const LOOKS_AT_ONCE = 10;
+/** Number of machines inspected concurrently. A hundred at once would delay lease renewals. */
+const INSPECTIONS_AT_ONCE = 10;
 
-/** What machines say about the losses of others. */
-export interface Looks {
-  /** Why the machine that takes these units could not make their mounts, by mount. */
+/** The results of inspecting the failover targets. */
+export interface TargetInspections {
+  /** Why the failover target could not mount the file systems of these units, by mount. */
   problems(units: readonly string[], to: string): ReadonlyMap<string, string>;
-  /** How long these units took to start where they are, in milliseconds; undefined: nobody knows. */
+  /** How long these units took to start on their current machine, in milliseconds; undefined if unknown. */
   startMs(units: readonly string[], from: string): number | undefined;
   start(units: readonly string[], from: string, to: string): StartFindings;
-  /** Machines that would get units, and have not answered. */
+  /** Failover targets that did not respond. */
   readonly silent: readonly string[];
 }
 
-/** Asks each machine once: about the units and mounts that it would get, and about the units that it has. */
-export async function lookAhead(
+/** Inspects each machine once, for the units and mounts that it would receive and the units that it runs. */
+export async function inspectTargets(
   view: View,
   controllers: ReadonlyMap<string, MachineController>,
   losses: ReadonlyMap<string, Loss>,
-): Promise<Looks> {
+): Promise<TargetInspections> {
   const coming = new Map<string, Map<string, MountCheck>>();
   const starts = new Map<string, StartCheck | undefined>();
   const startsOf = (units: readonly string[]) => units.flatMap((unit) => starts.get(unit) ?? []);
@@ -53,7 +53,7 @@ export async function lookAhead(
         for (const id of [from, to])
           questions.set(id, (questions.get(id) ?? new Set<string>()).add(question));
     }
-  const inTurn = limitConcurrency(LOOKS_AT_ONCE);
+  const inTurn = limitConcurrency(INSPECTIONS_AT_ONCE);
   const found = new Map<string, Inspection>();
   const ask = async (id: string): Promise<void> => {
     const mounts = [...(coming.get(id)?.values() ?? [])];
@@ -95,7 +95,7 @@ const checksFor = (view: View, units: readonly string[]): MountCheck[] =>
     return (unit && mountCheckOf(unit, asserted?.replace(/^[^=]*=/, ""))) ?? [];
   });
 
-/** Units that come after each other add up; others start at the same time. */
+/** The start times of ordered units add up; other units start in parallel. */
 function longestStart(
   catalog: Catalog,
   units: readonly string[],

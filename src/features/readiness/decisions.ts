@@ -19,7 +19,7 @@ import { derivedNames, poolDirectory } from "../datasets/options/data.ts";
 import { readCommands } from "../datasets/options/state-directories.ts";
 
 /** Something that must exist on a machine before a service can start there. */
-export interface StartNeed {
+interface StartNeed {
   /** `postgresql`: the version of PostgreSQL that the database in the directory `name` needs. */
   readonly kind: "program" | "file" | "user" | "group" | "pool" | "postgresql";
   readonly name: string;
@@ -27,14 +27,14 @@ export interface StartNeed {
   readonly uncheckable: string | undefined;
 }
 
-export interface StartNeeds {
+interface StartNeeds {
   readonly needs: readonly StartNeed[];
   /** Whether the start changes the owner of files, so that another user id may do no harm. */
   readonly setsOwner: boolean;
 }
 
 /** Reads the needs of a service from its definition. `required` are the units that start before it. */
-export function startNeedsOf(unit: Unit, required: readonly Unit[]): StartNeeds {
+function startNeedsOf(unit: Unit, required: readonly Unit[]): StartNeeds {
   const artifact = artifactOf(unit);
   const { text, files } = artifact
     ? withArtifactPath(artifactPath(artifact), unit.text, unit.attachments)
@@ -183,7 +183,7 @@ export function judgeStart(checks: readonly StartCheck[], target: Answers, sourc
   return { obstacles: [...obstacles], unchecked: [...unchecked] };
 }
 
-/** What would become of a machine's units if it were lost now. */
+/** The predicted effect of losing a machine now. */
 export interface Loss {
   /** From the loss until the first units may start elsewhere, in milliseconds. */
   readonly takeoverMs: number;
@@ -195,18 +195,18 @@ export interface GroupLoss {
   readonly units: readonly string[];
   /** As for the machine, with the FailoverDelay= of the group. */
   readonly takeoverMs?: number | undefined;
-  /** The machine that takes them all; undefined: some would be on none. */
+  /** The failover target of the whole group; undefined if some units could not be placed. */
   readonly to: string | undefined;
-  /** Why no machine takes those that are left. */
+  /** Why the remaining units could not be placed. */
   readonly refusals: readonly Refusal[];
 }
 
-/** How long until other members notice that their leader is gone, and one of them leads, in milliseconds. */
+/** The time to detect the loss of the leader and elect a new one, in milliseconds. */
 const ELECTION_MS = 1_000;
 
 /**
- * Tries the loss of a machine on a copy of the cluster: the leader's own decisions, one after another, with its proof given.
- * `hasLeader`: the leader runs there, and another member has to take over first.
+ * Simulates the loss of a machine by running the leader's decisions on a copy of the cluster, assuming that the machine
+ * is fenced. `hasLeader`: the leader runs there, so an election comes first.
  */
 export function* simulateLoss(now: Situation, draft: Draft, id: string, hasLeader: boolean): InPieces<Loss> {
   const { view } = draft;
@@ -235,14 +235,14 @@ export function* simulateLoss(now: Situation, draft: Draft, id: string, hasLeade
 function launchedGroupsOn({ state, catalog, placedOn }: View, machine: string): readonly string[][] {
   const here = placedOn(machine);
   const groups = new Set([...here].map((unit) => catalog.group(unit)));
-  // What has done its work, or was given up, is not missed.
+  // Units that have completed or were abandoned do not count.
   const runs = (unit: string) => state.units.get(unit)?.desired === "launched" && !state.rests.has(unit);
   return [...groups]
     .filter((group) => group.some(runs))
     .map((group) => group.filter((unit) => here.has(unit)));
 }
 
-/** Global units are not moved. It matters where one runs on no other machine. */
+/** The global units that run on no other machine. They do not fail over. */
 function lastCopiesOn(view: View, id: string): GroupLoss[] {
   const { state, catalog } = view;
   const isOn = (machine: MachineRecord, unit: string) =>
@@ -258,7 +258,7 @@ function lastCopiesOn(view: View, id: string): GroupLoss[] {
   });
 }
 
-/** What the leader sees as soon as it can decide about the machine. A new leader knows nothing of earlier renewals. */
+/** The leader's view at the time when it may fail the machine over. A new leader does not know of earlier renewals. */
 function afterLoss(now: Situation, view: View, id: string, hasLeader: boolean): Situation {
   const seen = now.machines.get(id);
   const nowMs = now.nowMs + (hasLeader ? ELECTION_MS : 0);
@@ -274,8 +274,8 @@ function afterLoss(now: Situation, view: View, id: string, hasLeader: boolean): 
 }
 
 /**
- * Places units as the placer does: it decides about all before the first placement is agreed on, and then looks again at what is
- * left. Returns why groups stay without a machine, by unit.
+ * Places units as the placer does: it decides all placements before the first is committed, and then retries the rest.
+ * Returns why groups remain unplaced, by unit.
  */
 function* placeAll(
   { view, do: perform }: Draft,
@@ -327,7 +327,7 @@ function prospectOf(
   const why = [...new Set(units.flatMap((unit) => refused.get(unit) ?? []))];
   const others = [...view.state.machines.values()].filter(({ id }) => id !== from);
   const against = (machine: MachineRecord) => refusals(view, units, machine);
-  // What waits for its machine was not even tried elsewhere.
+  // A unit that waits for its own machine was not tried elsewhere.
   const reasons = why.length > 0 ? why : others.flatMap(against);
   return { units, to: undefined, refusals: reasons.filter(({ machine }) => machine !== from) };
 }

@@ -38,7 +38,7 @@ import { type DataLoss, dataLossesOf, isAcceptableLoss } from "../datasets/decis
 import { dataRefusals } from "../datasets/decisions/placement.ts";
 import { replicaSetOf } from "../replica-sets/decisions/hooks.ts";
 import { isInSync } from "../replica-sets/decisions/problems.ts";
-import { type Looks, lookAhead } from "./controller.ts";
+import { inspectTargets, type TargetInspections } from "./controller.ts";
 import { type GroupLoss, type Loss, simulateLoss } from "./decisions.ts";
 
 export const whyAnswer = z.strictObject({
@@ -59,10 +59,10 @@ export const whyAnswer = z.strictObject({
 });
 export type WhyAnswer = Of<typeof whyAnswer>;
 
-const STAYS = 2;
+const PLACEMENTS = 2;
 const EVENTS = 5;
 
-export const whyRoutes = [
+const whyRoutes = [
   route("GET /v1/units/:name/why", "read", {
     summary: "Explain the placement of a unit, and why other machines cannot run it",
     answer: whyAnswer,
@@ -79,7 +79,7 @@ export const whyRoutes = [
         unit,
         ...(machineProblem ? { machineProblem } : {}),
         group: [...view.catalog.group(name)],
-        stays: viewHistory(view.state, name).slice(-STAYS),
+        stays: viewHistory(view.state, name).slice(-PLACEMENTS),
         others: others.map((machine) => ({
           machine: refer(machine),
           reasons: against(view, name, machine).map((refusal) => nameReason(view.state, refusal)),
@@ -114,11 +114,7 @@ export interface Present {
   readonly replicas: readonly UnitView[];
 }
 
-export const presentOf = (
-  { units }: ClusterView,
-  failing: ReadyAnswer["failing"],
-  wallMs: number,
-): Present => ({
+const presentOf = ({ units }: ClusterView, failing: ReadyAnswer["failing"], wallMs: number): Present => ({
   wallMs,
   failing: new Set(failing.map(({ unit }) => unit)),
   units: new Map(units.map((unit) => [unit.name, unit])),
@@ -139,7 +135,7 @@ function replicasLeft({ units, replicas }: Present, group: readonly string[]): G
   };
 }
 
-/** What becomes of a replica set without a machine. Writes need two instances, and a failover needs both standbys. */
+/** The effect of losing a machine on a replica set. Writes need two instances, and a failover needs both standbys. */
 function viewSetLoss(
   present: Present,
   template: string,
@@ -165,7 +161,7 @@ function viewSetLoss(
   };
 }
 
-/** How many members would be left without the one on a machine; null: there is none. */
+/** How many members would remain after the loss of a machine; null if it runs no member. */
 function votesWithout({ consensus }: Leading, { address }: MachineRecord): MachineLossView["votes"] {
   const voters = consensus.members().filter(({ isVoter }) => isVoter);
   const others = voters.filter((member) => hostOf(member) !== address);
@@ -177,11 +173,11 @@ function votesWithout({ consensus }: Leading, { address }: MachineRecord): Machi
 export const isLeadersMachine = ({ consensus }: Leading, { address }: MachineRecord): boolean =>
   consensus.members().some((member) => member.id === consensus.id && hostOf(member) === address);
 
-export function viewLoss(
+function viewLoss(
   leading: Leading,
   machine: MachineRecord,
   { takeoverMs, groups }: Loss,
-  looks: Looks | undefined,
+  inspections: TargetInspections | undefined,
   present: Present,
 ): MachineLossView {
   const votes = votesWithout(leading, machine);
@@ -195,8 +191,8 @@ export function viewLoss(
           present,
           machine.id,
         )
-      : viewGroup(leading, group, present, machine.id, looks);
-  const startOf = ({ units }: GroupLoss) => looks?.startMs(units, machine.id) ?? null;
+      : viewGroup(leading, group, present, machine.id, inspections);
+  const startOf = ({ units }: GroupLoss) => inspections?.startMs(units, machine.id) ?? null;
   return {
     machine: refer(machine),
     isUp: machine.status === "up",
@@ -221,7 +217,7 @@ function viewGroup(
   { units, to, refusals }: GroupLoss,
   present: Present,
   from: string,
-  looks?: Looks,
+  inspections?: TargetInspections,
 ): Omit<GroupLossView, "startMs"> {
   const { view } = leading.leader;
   const [template] = units.flatMap((unit) => replicaSetOf(view, unit) ?? []);
@@ -234,8 +230,8 @@ function viewGroup(
     return viewSetLoss(present, template, units, from, directories);
   }
   const data = to === undefined ? [] : losses;
-  const problems = looks?.problems(units, to ?? "") ?? new Map<string, string>();
-  const start = to === undefined ? undefined : looks?.start(units, from, to);
+  const problems = inspections?.problems(units, to ?? "") ?? new Map<string, string>();
+  const start = to === undefined ? undefined : inspections?.start(units, from, to);
   const replicas = to === undefined ? replicasLeft(present, units) : undefined;
   const failsOver =
     to !== undefined && problems.size === 0 && !start?.obstacles.length && data.every(isAcceptableLoss);
@@ -251,7 +247,7 @@ function viewGroup(
   };
 }
 
-/** Without a majority nobody renews a lease. */
+/** Without a quorum, no lease is renewed. */
 const exclusiveElsewhere = ({ placements, units }: ClusterState, machine: string): string[] =>
   [...placements.values()].flatMap((placement) => {
     const runs = placement.exclusive && units.get(placement.unit)?.desired === "launched";
@@ -259,7 +255,7 @@ const exclusiveElsewhere = ({ placements, units }: ClusterState, machine: string
   });
 
 /** Launched groups that are on no machine now. */
-export function waitingGroups({ leader }: Leading): ReadyAnswer["waiting"] {
+function waitingGroups({ leader }: Leading): ReadyAnswer["waiting"] {
   const { state, catalog } = leader.view;
   const isWaiting = (unit: string) => {
     const { isTemplate, fleet } = catalog.get(unit) ?? {};
@@ -295,8 +291,8 @@ const failures: readonly ProblemKind[] = [
   "backup-failed",
 ];
 
-/** Launched groups that do not run where they are. Another machine might take them, and they would fail there as well. */
-export function failingGroups(leading: Leading, problems: readonly Problem[]): ReadyAnswer["failing"] {
+/** Launched groups that are failing on their machine, and would probably fail on another one too. */
+function failingGroups(leading: Leading, problems: readonly Problem[]): ReadyAnswer["failing"] {
   const { state, catalog } = leading.leader.view;
   const byGroup = new Map<readonly string[], ReadyAnswer["failing"][number]>();
   for (const { kind, unit = "", machine, detail } of problems) {
@@ -449,7 +445,7 @@ export type ReadyAnswer = Of<typeof readyAnswer>;
 export type MachineLossView = ReadyAnswer["machines"][number];
 export type GroupLossView = MachineLossView["groups"][number];
 
-export const readyRoutes = [
+const readyRoutes = [
   route("GET /v1/ready", "read", {
     summary: "Simulate the failure of each machine, without changing anything",
     query: readyQuery,
@@ -461,14 +457,14 @@ export const readyRoutes = [
       const { present, losses, ...now } = await afterOthers(() =>
         inTurns(rehearse(leading, machine), signal),
       );
-      const looks = look ? await lookAhead(view, controllers, losses) : undefined;
-      const machines = await inTurns(viewLosses(leading, losses, looks, present), signal);
-      return { ...now, machines, silent: (looks?.silent ?? []).map((id) => machineRefOf(leading, id)) };
+      const inspections = look ? await inspectTargets(view, controllers, losses) : undefined;
+      const machines = await inTurns(viewLosses(leading, losses, inspections, present), signal);
+      return { ...now, machines, silent: (inspections?.silent ?? []).map((id) => machineRefOf(leading, id)) };
     },
   }),
 ];
 
-/** Tries the loss of each machine, or of `only`, with the cluster as it is at the beginning. */
+/** Simulates the loss of each machine, or of `only`, each time from the same initial state. */
 function* rehearse(leading: Leading, only: string | undefined) {
   const cluster = yield* viewCluster(leading);
   const problems = findProblems(cluster);
@@ -496,13 +492,13 @@ function* rehearse(leading: Leading, only: string | undefined) {
 function* viewLosses(
   leading: Leading,
   losses: ReadonlyMap<string, Loss>,
-  looks: Looks | undefined,
+  inspections: TargetInspections | undefined,
   present: Present,
 ): InPieces<MachineLossView[]> {
   const views: MachineLossView[] = [];
   for (const [id, loss] of losses) {
     const machine = leading.leader.view.state.machines.get(id);
-    if (machine) views.push(viewLoss(leading, machine, loss, looks, present));
+    if (machine) views.push(viewLoss(leading, machine, loss, inspections, present));
     yield;
   }
   return views;

@@ -11,8 +11,8 @@ import {
   parseMountCheck,
 } from "../volumes/scripts.ts";
 
-/** How long a machine may look, and how much later than the machine itself we give up. */
-const LOOK_S_MAX = 4;
+/** The time limit of an inspection on the machine, and how much longer the leader waits. */
+const INSPECTION_S_MAX = 4;
 const GRACE_MS = 1_000;
 
 export interface Inspection extends MountCheckResult {
@@ -24,9 +24,8 @@ export const parseAnswers = (output: string): ReadonlyMap<string, string> =>
   new Map([...output.matchAll(/^(\S+) (.+)$/gm)].map(([, answer = "", question = ""]) => [question, answer]));
 
 /**
- * Asks a machine the `questions` of start-check.sh, whether it could make these mounts,
- * and how long these units took to start there. Never rejects; undefined: the
- * machine could not tell.
+ * Asks a machine the `questions` of start-check.sh, whether these mounts are possible, and how long these units took to
+ * start there. Never rejects; returns undefined if the inspection fails.
  */
 export async function lookAhead(
   connection: Connection,
@@ -39,7 +38,11 @@ export async function lookAhead(
     isShared ? "yes" : "no",
     ...[source, helper, server, port],
   ]);
-  const limited = { shell: "bash", killAfterS: LOOK_S_MAX, limitMs: LOOK_S_MAX * 1_000 + GRACE_MS } as const;
+  const limited = {
+    shell: "bash",
+    killAfterS: INSPECTION_S_MAX,
+    limitMs: INSPECTION_S_MAX * 1_000 + GRACE_MS,
+  } as const;
   const endsMs = connection.clock.now() + limited.limitMs;
   try {
     const { exitCode, stdout } = await runScript(connection, {
@@ -55,7 +58,7 @@ export async function lookAhead(
     for (const { unit, driver } of mounts) {
       if (driver === undefined) continue;
       if (connection.clock.now() > endsMs) return undefined;
-      const question = { mount: unit, driver, limitS: LOOK_S_MAX };
+      const question = { mount: unit, driver, limitS: INSPECTION_S_MAX };
       const answer = await callDriver(connection, question, { verb: "owner" });
       if (answer.kind === "failed") all.set(unit, answer.message);
     }

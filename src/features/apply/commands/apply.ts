@@ -15,7 +15,7 @@ import { deliverArtifacts } from "../../artifacts/commands/deliver.ts";
 import { tellFindings } from "../../replica-sets/commands/replica-set.ts";
 import { followRollout, rolloutsOver } from "../../rollouts/commands/follow.ts";
 import { isDifferent } from "./describe.ts";
-import { carryOut } from "./execute.ts";
+import { execute } from "./execute.ts";
 import type { Plan } from "./plan.ts";
 import { driftOf, repair } from "./repair.ts";
 import {
@@ -45,10 +45,10 @@ async function apply(directory: string, options: Options, command: Command): Pro
   if (options.json) muffle();
   const how = { isPruning: options.prune ?? false, isRetrying: options.retry };
   const timeoutMs = timeoutMsOf(options);
-  const look = () => survey(session, directory, how, options).catch(refuseSurvey(options));
-  let found = await look();
+  const takeSurvey = () => survey(session, directory, how, options).catch(refuseSurvey(options));
+  let found = await takeSurvey();
   if (!options.dryRun && (await canRoll(session.client)) && (await awaitRollouts(session, found, timeoutMs)))
-    found = await look();
+    found = await takeSurvey();
   const reviewed = await review(session, found, options);
   const { plan, units, stages, warnings, blocked, refusal } = reviewed;
   const names = units.map(({ unit }) => unit.name);
@@ -57,7 +57,7 @@ async function apply(directory: string, options: Options, command: Command): Pro
   tellWarnings(reviewed, options.dryRun ?? false);
   if (!options.dryRun && !refusal) {
     refuseBlocked(blocked);
-    await insistOnRemoval(plan, options, session);
+    await confirmRemoval(plan, options, session);
   }
   if (options.json) printAsJson(reviewed, options.repair ? drifts : undefined);
   if (refusal) throw refusal;
@@ -73,12 +73,12 @@ async function apply(directory: string, options: Options, command: Command): Pro
   );
   await tryEach([
     () => {
-      const work = carryOut(session, plan, stages, timeoutMs, warnings);
+      const work = execute(session, plan, stages, timeoutMs, warnings);
       return tellOnInterrupt(`${directory} is partly applied; run apply again to finish`, work);
     },
     async () => drifts.length > 0 && (await repair(session, drifts, timeoutMs)),
     async () => refuseStuck(plan),
-    // They may run by now: what they lacked may have been among the changes.
+    // They may be running by now, because the changes may have supplied what they lacked.
     () => reach(session, down, "launched", timeoutMs),
     () => tellFindings(session, [...plan.prerequisites, ...plan.changes]),
   ]);
@@ -97,7 +97,10 @@ async function awaitRollouts(session: Session, { units }: Survey, timeoutMs: num
   return rollouts.length > 0;
 }
 
-/** Does every part, also after a failure of units. Anything else, such as a cluster out of reach, ends it at once. Throws the first error. */
+/**
+ * Runs every part, even after units have failed. Any other error, such as an unreachable cluster, stops it. Throws the
+ * first error.
+ */
 async function tryEach(parts: readonly (() => Promise<unknown>)[]): Promise<void> {
   const errors: unknown[] = [];
   const isOfUnits = (error: unknown) =>
@@ -112,7 +115,7 @@ async function tryEach(parts: readonly (() => Promise<unknown>)[]): Promise<void
 }
 
 /** @throws FlotillaError `not-confirmed` if units would be removed, and the user does not agree */
-async function insistOnRemoval({ removed }: Plan, { yes }: Options, { signal }: Session): Promise<void> {
+async function confirmRemoval({ removed }: Plan, { yes }: Options, { signal }: Session): Promise<void> {
   if (removed.length === 0) return;
   const question =
     removed.length === 1 ? `Remove ${removed[0]?.name}` : `Remove these ${removed.length} units`;

@@ -7,7 +7,7 @@ import { needsVerification } from "./stages.ts";
 
 type Call = (machine: NonNullable<UnitView["machine"]>) => string;
 
-/** The plan as people read it. `call` names a machine. */
+/** The plan as text. `call` formats a machine. */
 export function describePlan(plan: Plan, call: Call): string[] {
   const shown = new Map<string, string>();
   const lines = plan.changes.flatMap((change) => [
@@ -36,7 +36,7 @@ export function describePlan(plan: Plan, call: Call): string[] {
 }
 
 /** One word for what happens to a unit. */
-export function wordFor({ contents, leaves }: Change): "new" | "changed" | "moved" | "state" {
+function wordFor({ contents, leaves }: Change): "new" | "changed" | "moved" | "state" {
   if (contents === "new") return "new";
   if (leaves !== undefined) return "moved";
   return contents === "same" ? "state" : "changed";
@@ -77,7 +77,7 @@ function summarize({ changes, removed, stuck, surplus, unchanged }: Plan): strin
   return `${[...told, `${unchanged} unchanged`].join(", ")}${more}`;
 }
 
-/** What came of a plan of which something failed. `causes` has the failed unit because of which another one was left as it is. */
+/** The outcome of a plan that partly failed. `causes` maps each skipped unit to the failed unit. */
 export function describeEnd(
   done: readonly Change[],
   left: readonly Change[],

@@ -20,10 +20,10 @@ import { declaresReplicaSet } from "../../replica-sets/commands/replica-set.ts";
 import { instancesOf } from "../../replica-sets/options.ts";
 import type { DirectorySettings, RenderedSource } from "./settings.ts";
 
-/** The name of the file that says what the other files of a directory cannot. */
+/** The settings file of a directory. */
 export const settingsName = "flotilla.toml";
 
-/** The files of a directory that mean something to a cluster. */
+/** The files of a directory, by kind. */
 export interface Tree {
   readonly directory: string;
   /** Paths of unit files and Quadlet files. No two have the same name. */
@@ -65,7 +65,7 @@ export async function readTree(directory: string, allowed: readonly string[] = [
         hint: `merge it into the top-level file, or apply ${dirname(misplaced)} separately`,
       },
     );
-  // A wrong path, or a clone that failed, must not remove all that runs.
+  // A wrong path or a failed clone must not cause all units to be pruned.
   if (units.length + templates.length + dropIns.length === 0 && !paths.includes(settings))
     throw new FlotillaError("directory-empty", "the directory contains no units", {
       at: directory,
@@ -141,7 +141,7 @@ function refuseTwins(units: readonly string[]): void {
   }
 }
 
-export const givenTwice = (name: string, one: string, other: string): FlotillaError =>
+const givenTwice = (name: string, one: string, other: string): FlotillaError =>
   new FlotillaError("unit-given-twice", `${name} is defined twice: ${one} and ${other}`, {
     hint: "unit names must be unique; remove or rename one of the files",
   });
@@ -151,7 +151,7 @@ export const givenTwice = (name: string, one: string, other: string): FlotillaEr
  * `apply` upload or print any file of this host. `.git` counts as outside, because CI systems keep credentials there.
  * The check throws "path-outside". It accepts a missing file, which the reader reports.
  */
-export function createBoundary(roots: readonly string[]): (path: string) => void {
+function createBoundary(roots: readonly string[]): (path: string) => void {
   // A link to /dev/null masks a drop-in.
   const allowed = [...roots, "/dev/null"]
     .filter((root) => existsSync(root))
@@ -170,16 +170,16 @@ export function createBoundary(roots: readonly string[]): (path: string) => void
   };
 }
 
-/** A unit of a directory, with all that belongs to it. */
+/** A unit of a directory, with its drop-ins and files. */
 export interface SourceUnit extends LocalUnit {
-  /** An instance that only the cluster knows: it gets what its template has, and stays in its desired state. */
+  /** An instance that the directory does not list. It is updated with its template, and keeps its desired state. */
   readonly isFollower: boolean;
 }
 
 /**
  * The units that a directory holds or names. `known` are those of the cluster. `outdated` names the units that keep the
  * rendering of an earlier release.
- * @throws FlotillaError for every mistake in a file, `unit-given-twice`, `unit-not-found`, `drop-in-alone`
+ * @throws FlotillaError forevery mistake in a file, `unit-given-twice`, `unit-not-found`, `drop-in-alone`
  */
 export async function readUnits(
   client: Client,
@@ -232,7 +232,7 @@ export async function readUnits(
   return { units: all, outdated, warnings };
 }
 
-/** How many instances there are is the directory's to say only if it names one of them. */
+/** The directory determines the instances of a template only if it lists at least one. */
 function followersAmong(
   known: readonly UnitView[],
   byName: ReadonlyMap<string, UnitArgument>,
@@ -252,7 +252,7 @@ async function read(
   isFollower: boolean,
   known: ReadonlyMap<string, UnitView>,
 ): Promise<SourceUnit> {
-  const keeperOf = (secrets: readonly string[]) =>
+  const ownerOf = (secrets: readonly string[]) =>
     [unit.name, unit.template?.name ?? ""].find((name) => {
       const files = known.get(name)?.files ?? [];
       return secrets.every((secret) => files.some((file) => file.isSecret && file.name === secret));
@@ -260,11 +260,11 @@ async function read(
   const text = unit.rendered ?? (await tree.read(unit.path));
   const source = text === undefined ? (unit.template?.path ?? unit.path) : unit.path;
   const contents = text ?? (await tree.read(source)) ?? "";
-  const local = await readLocalUnit(unit, { text: contents, source }, keeperOf, tree.read, tree.expectInside);
+  const local = await readLocalUnit(unit, { text: contents, source }, ownerOf, tree.read, tree.expectInside);
   return { ...local, isFollower };
 }
 
-/** Every template of the directory makes one unit, unless flotilla.toml says which. */
+/** Each unit template of the directory is rendered once, unless flotilla.toml has entries for it. */
 async function renderAll(
   tree: Tree,
   sources: readonly RenderedSource[],
@@ -289,7 +289,7 @@ async function renderAll(
           error instanceof FlotillaError && /^template-(parameter|not-found)/.test(error.code);
         throw isOfSettings ? placedAt(error, at) : error;
       });
-      // Its files lie beside a template of the directory, or else in the directory itself.
+      // Attached files are relative to a template in the directory, or else to the directory itself.
       return { ...unit, path: join(path ? dirname(path) : directory, unit.name) };
     }),
   );
@@ -302,7 +302,7 @@ const placedAt = (error: FlotillaError, at: string): FlotillaError =>
     ...(error.hint === undefined ? {} : { hint: error.hint }),
   });
 
-/** So many Quadlet files are asked about at once: a request takes 64, with those that they name. */
+/** Quadlet files per request. The limit is 64, including the files that they refer to. */
 const QUADLETS_MAX = 16;
 
 async function generate(

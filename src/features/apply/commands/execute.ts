@@ -27,14 +27,14 @@ import {
   setStates,
 } from "./stages.ts";
 
-/** Requests under way at once. */
+/** Maximum number of concurrent requests. */
 const REQUESTS_MAX = 8;
 
 /**
- * Carries out the stages one after the other, and removes units at the end. After a failure, what comes after the failed unit keeps what
- * it has, and nothing is removed: the failed unit may have been meant to do the same work.
+ * Executes the stages in order, and removes units at the end. After a failure, the dependents of the failed unit are not
+ * changed, and nothing is removed, because the failed unit may have been meant as a replacement.
  */
-export async function carryOut(
+export async function execute(
   session: Session,
   plan: Plan,
   stages: readonly Stage[],
@@ -43,7 +43,7 @@ export async function carryOut(
 ): Promise<void> {
   const warn = createWarn(shown);
   const replacement = createReplacement(session, plan, timeoutMs);
-  const shortfalls: UnitFailure[] = [];
+  const failures: UnitFailure[] = [];
   const failed: StageResult["failed"][number][] = [];
   let causes: ReadonlyMap<string, string> = new Map();
   const isSound = ({ name }: Change) => !causes.has(name);
@@ -55,19 +55,19 @@ export async function carryOut(
       const steps = stage.filter(({ changes }) => changes.every(isSound));
       const changes = steps.flatMap((step) => step.changes);
       begun.push(...changes);
-      const result = await carryOutStage(session, steps, timeoutMs, warn);
-      shortfalls.push(...result.shortfalls);
+      const result = await executeStage(session, steps, timeoutMs, warn);
+      failures.push(...result.failures);
       failed.push(...result.failed);
       const rolledBack = failed.flatMap(({ step }) => step.changes);
-      causes = causesOf([...shortfalls, ...rolledBack].map(nameOf), stages);
+      causes = causesOf([...failures, ...rolledBack].map(nameOf), stages);
       done.push(...changes.filter((change) => isSound(change) && !plan.prerequisites.includes(change)));
       await replacement.narrow(plan.changes.filter(isSound));
     }
     const rolled = stages.flat().flatMap((step) => step.rolled);
     // An accepted unit may have failed while others were changing. A rollout watches its own units.
     const accepted = done.filter((one) => needsVerification(one) && !rolled.includes(one)).map(nameOf);
-    shortfalls.push(...(await failuresAmong(session, accepted, hasFailed, timeoutMs)));
-    await throwOnFailures(session, shortfalls, timeoutMs);
+    failures.push(...(await failuresAmong(session, accepted, hasFailed, timeoutMs)));
+    await throwOnFailures(session, failures, timeoutMs);
     if (failed[0]) throw rolloutFailed(failed[0].rollout);
   } catch (error) {
     const reverted = failed
@@ -76,7 +76,7 @@ export async function carryOut(
     const isUntouched = (change: Change): boolean =>
       failed.some(({ step }) => step.changes.includes(change)) &&
       !reverted.includes(change.name) &&
-      !shortfalls.some(({ name }) => name === change.name);
+      !failures.some(({ name }) => name === change.name);
     const left = plan.changes.filter((change) => !begun.includes(change) || isUntouched(change));
     const others = new Map([...causes].filter(([unit, cause]) => unit !== cause));
     for (const line of describeEnd(done, left, others, plan.removed)) tell(line);
@@ -89,7 +89,7 @@ export async function carryOut(
 }
 
 interface StageResult {
-  readonly shortfalls: readonly UnitFailure[];
+  readonly failures: readonly UnitFailure[];
   /** The rollouts that were reverted or never began, each with its step. */
   readonly failed: readonly { readonly step: Step; readonly rollout: RolloutView }[];
 }
@@ -107,8 +107,8 @@ function createWarn(shown: readonly Warning[]): Warn {
   };
 }
 
-/** What is to run no more stops first. Then contents change, and last what is to run starts. Returns what does not get there. */
-async function carryOutStage(
+/** Stops units, then changes definitions, then starts units. Returns the failures. */
+async function executeStage(
   session: Session,
   stage: Stage,
   timeoutMs: number,
@@ -126,20 +126,20 @@ async function carryOutStage(
     warn(answer, rolled);
     begun.push(answer.rollout);
   }
-  const shortfalls = await settle(session, changesOf(plain), timeoutMs);
+  const failures = await settle(session, changesOf(plain), timeoutMs);
   const failed: StageResult["failed"][number][] = [];
   for (const [index, step] of rolling.entries()) {
     const first = begun[index];
     const rollout = first && (await followRollout(session, first, timeoutMs));
     if (rollout?.status === "failed") {
       failed.push({ step, rollout });
-      shortfalls.push(...(await failuresOf(session, rollout, timeoutMs)));
+      failures.push(...(await failuresOf(session, rollout, timeoutMs)));
       continue;
     }
     await change(session, [step], warn);
-    shortfalls.push(...(await settle(session, step.changes, timeoutMs)));
+    failures.push(...(await settle(session, step.changes, timeoutMs)));
   }
-  return { shortfalls, failed };
+  return { failures, failed };
 }
 
 /** Submits the definitions that are not rolled out, and then starts the units. */
@@ -166,7 +166,7 @@ async function settle(
   changes: readonly Change[],
   timeoutMs: number,
 ): Promise<UnitFailure[]> {
-  // What runs on as it was may have failed long ago.
+  // A unit that is not restarted may have failed long ago.
   const moved = changes.filter((one) => (one.contents !== "reworded" || isRaised(one)) && !one.isSpare);
   const attemptAll = (goal: "launched" | "loaded") => {
     const names = moved.filter(({ desired }) => desired === goal).map(nameOf);
@@ -179,14 +179,14 @@ const hasFailed = (unit: UnitView): boolean =>
   unit.observed.some((on) => statusOn(unit, on).state === "failed");
 
 /** Removed units that make room for new ones. */
-export interface Replacement {
+interface Replacement {
   /** Stops all of them. */
   begin(): Promise<void>;
-  /** Starts those again whose place none of these changes takes. */
+  /** Restarts the stopped units that none of these changes replaces. */
   narrow(changes: readonly Change[]): Promise<void>;
 }
 
-export function createReplacement(session: Session, plan: Plan, timeoutMs: number): Replacement {
+function createReplacement(session: Session, plan: Plan, timeoutMs: number): Replacement {
   let stopped = displacedBy(plan);
   return {
     begin: async () => {

@@ -93,18 +93,18 @@ with the desired states. Applying the directory to this cluster changes nothing.
     .action(exportCluster);
 }
 
-export type ExportedFile =
+type ExportedFile =
   | { readonly path: string; readonly text: string; readonly isSecret?: boolean }
   | { readonly path: string; readonly artifact: Artifact };
 
 /** The contents of a unit's secret; undefined if they are not to be exported. */
-export type SecretOf = (unit: string, file: string) => string | undefined;
+type SecretOf = (unit: string, file: string) => string | undefined;
 
 /**
  * The files of a directory for which `apply` would change nothing. Each unit gets a directory of its own, because the files of
  * different units may have the same name. An instance that equals its template needs no file.
  */
-export function exportUnits(all: readonly UnitView[], secretOf: SecretOf): ExportedFile[] {
+function exportUnits(all: readonly UnitView[], secretOf: SecretOf): ExportedFile[] {
   const units = all.filter(({ name, isDestroyed }) => !isDestroyed && !isPart(name));
   const byName = new Map(units.map((unit) => [unit.name, unit]));
   const attachmentsOf = ({ name, files = [] }: UnitView) =>

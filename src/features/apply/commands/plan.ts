@@ -15,10 +15,10 @@ import type { SourceUnit } from "./directory.ts";
 import type { DirectorySettings, StatedUnits } from "./settings.ts";
 
 /** The desired state that a directory gives to a unit. */
-export interface WantedState {
+interface WantedState {
   readonly desired: DesiredState;
-  /** It follows from the other units, so a unit that somebody has started may run on. */
-  readonly isLeast: boolean;
+  /** The state is a minimum that follows from other units, so a unit that a user started keeps running. */
+  readonly isMinimum: boolean;
 }
 
 /**
@@ -26,7 +26,7 @@ export interface WantedState {
  * launched unit starts is loaded.
  * @throws FlotillaError `state-ambiguous`, `unit-not-found` for a pattern that matches nothing
  */
-export function wantedStates(
+function wantedStates(
   catalog: Catalog,
   names: readonly string[],
   stated: readonly StatedUnits[],
@@ -54,7 +54,7 @@ export function wantedStates(
   const states = new Map<string, WantedState>();
   for (const name of names) {
     const desired = catalog.get(name)?.isTemplate ? "inactive" : statedFor(name, statements.get(name) ?? []);
-    states.set(name, { desired: desired ?? "launched", isLeast: false });
+    states.set(name, { desired: desired ?? "launched", isMinimum: false });
   }
   const isOpen = (name: string) => statements.get(name)?.length === 0;
   const isLaunched = (name: string) => states.get(name)?.desired === "launched";
@@ -63,25 +63,25 @@ export function wantedStates(
     for (const name of [...names].sort()) {
       if (!isLaunched(name) || !isOpen(name) || !isStartedByOthers(catalog, name)) continue;
       if (closureOf(name, catalog.wanters).some((other) => other !== name && isLaunched(other)))
-        states.set(name, { desired: "loaded", isLeast: true });
+        states.set(name, { desired: "loaded", isMinimum: true });
     }
   return states;
 }
 
-/** Whether a timer, a socket, a path or an automount is there to start it. */
+/** Whether a timer, socket, path or automount unit activates the unit. */
 const isTriggered = (catalog: Catalog, name: string): boolean =>
   [...catalog.wanters(name)].some((other) => {
     const unit = catalog.get(other);
     return unit?.type !== "service" && unit?.type !== "target" && unit?.triggers.includes(name);
   });
 
-/** Whether it is there only for units that require it: a mount, or a job before a service. Other services are there for themselves. */
+/** Whether the unit only serves units that require it, as a mount or a oneshot service does. */
 const isDependency = (catalog: Catalog, name: string): boolean => {
   const unit = catalog.get(name);
   return unit?.type !== "service" || unit.runsOnce;
 };
 
-/** A name counts more than a pattern. */
+/** An exact name takes precedence over a pattern. */
 function statedFor(name: string, meant: readonly StatedUnits[]): DesiredState | undefined {
   const exact = meant.filter(({ pattern }) => !isGlob(pattern));
   const [first, ...others] = exact.length > 0 ? exact : meant;
@@ -100,12 +100,12 @@ function statedFor(name: string, meant: readonly StatedUnits[]): DesiredState | 
 /** One unit that the cluster has to change. */
 export interface Change extends Candidate {
   readonly local: SourceUnit;
-  /** `reworded`: only comments differ, so it runs on. */
+  /** How the definition differs; the name is a key of --json. `reworded`: only comments differ, so the unit is not restarted. */
   readonly contents: "new" | "changed" | "reworded" | "same";
   readonly desired: DesiredState;
-  /** Why it cannot stay where it is. */
+  /** Why the unit must leave its machine. */
   readonly leaves: string | undefined;
-  /** It is to run already, and has failed or fits on no machine. */
+  /** The unit should already be running, but has failed or fits on no machine. */
   readonly isDown: boolean;
   /** A replica that waits for an absent machine while other replicas serve. Nothing waits for it. */
   readonly isSpare: boolean;
@@ -113,19 +113,19 @@ export interface Change extends Candidate {
   readonly isRetried?: boolean;
 }
 
-/** What turns the units of a cluster into those of a directory. */
+/** The changes that make the units of a cluster match a directory. */
 export interface Plan {
   readonly changes: readonly Change[];
   readonly removed: readonly UnitView[];
-  /** Units that would be removed, if no other unit needed them, or if the one that takes their place ran. */
+  /** Units that are not pruned, because another unit requires them or their replacement is not running. */
   readonly needed: readonly { readonly name: string; readonly by: string; readonly isReplaced?: true }[];
-  /** Units whose new contents have not started before, and are not tried again. */
+  /** Units whose new definitions failed to start earlier, and are not retried. */
   readonly stuck: readonly { readonly name: string; readonly reason: string }[];
   /** Units that only `--prune` would remove. */
   readonly surplus: readonly string[];
-  /** Those of them that are instances of a template in the directory. They keep their definitions. */
+  /** The surplus units that are instances of a template in the directory. They keep their definitions. */
   readonly surplusInstances: readonly string[];
-  /** Units that are to run as they are, and have failed or fit on no machine. */
+  /** Unchanged units that should be running, but have failed or fit on no machine. */
   readonly down: readonly string[];
   /** Units that failed earlier, and that changed or waiting units need. They have to succeed before those change. */
   readonly prerequisites: readonly Change[];
@@ -137,11 +137,11 @@ export interface Plan {
 const hasOwnSecrets = ({ unit, files }: SourceUnit): boolean =>
   unit.attachments.some(({ isSecret, name }) => isSecret && files.some((file) => file.name === name));
 
-/** Contents that the cluster alone can compare or refuse: those that differ, and secrets. */
+/** The units that only the cluster can compare or validate: those that differ, and those with secrets. */
 export const toCheck = (units: readonly SourceUnit[], known: readonly KnownUnit[]): readonly SourceUnit[] => {
   const byName = new Map(known.map((unit) => [unit.name, unit]));
   return units.filter(
-    (unit) => hasOwnSecrets(unit) || contentsOf(unit, byName.get(unit.unit.name)) !== "same",
+    (unit) => hasOwnSecrets(unit) || compareDefinitions(unit, byName.get(unit.unit.name)) !== "same",
   );
 };
 
@@ -167,7 +167,7 @@ export function planApply(
     const { name } = local.unit;
     const unit = present.get(name);
     const answer = answers.get(name);
-    const contents = contentsOf(local, unit);
+    const contents = compareDefinitions(local, unit);
     const desired = desiredOf(local, unit, states.get(name));
     return {
       name,
@@ -182,7 +182,7 @@ export function planApply(
   });
   const isChange = ({ contents, desired, known }: Change) =>
     contents !== "same" || desired !== known?.desired;
-  // What one instance has failed with, the others of its template need not try.
+  // A definition that failed for one instance is not tried for the others.
   const failed = new Map(known.flatMap(({ undone }) => (undone ? [[undone.hash, undone.reason]] : [])));
   const isStuck = ({ contents, local }: Change) =>
     !isRetrying && contents === "changed" && failed.has(local.unit.hash);
@@ -226,7 +226,7 @@ export function planApply(
 function isDown(known: KnownUnit | undefined, desired: DesiredState): boolean {
   if (known === undefined || desired !== "launched") return false;
   const verdict = judge(known, "launched", []);
-  // What systemd is about to start again may be up in a moment.
+  // A unit that systemd is restarting may be up in a moment.
   return verdict.kind === "unplaced" || (verdict.kind === "failed" && verdict.on?.active !== "activating");
 }
 
@@ -238,24 +238,24 @@ const isSpare = (known: KnownUnit | undefined, replicas: ReadonlyMap<string, Rep
 function desiredOf(
   { isFollower }: SourceUnit,
   known: KnownUnit | undefined,
-  { desired, isLeast }: WantedState = { desired: "launched", isLeast: false },
+  { desired, isMinimum }: WantedState = { desired: "launched", isMinimum: false },
 ): DesiredState {
   if (known && isFollower) return known.desired;
-  return isLeast && known?.desired === "launched" ? "launched" : desired;
+  return isMinimum && known?.desired === "launched" ? "launched" : desired;
 }
 
-function contentsOf(source: SourceUnit, known: KnownUnit | undefined): Change["contents"] {
+function compareDefinitions(source: SourceUnit, known: KnownUnit | undefined): Change["contents"] {
   if (known === undefined || known.isDestroyed) return "new";
   if (known.hash !== source.unit.hash) return "changed";
   if (differenceOf(source, known).length === 0) return "same";
   return known.text === source.unit.text ? "changed" : "reworded";
 }
 
-/** The cluster makes parts of units itself, and removes them. */
+/** Generated units are never owned, because the cluster creates and removes them. */
 export const isOwned = (name: string, owns: readonly string[] | undefined): boolean =>
   !isPart(name) && (owns?.some((pattern) => matchesUnit(pattern, name)) ?? true);
 
-/** A unit that is in the directory and does not belong to it would stay for good when its file goes. */
+/** A unit that the directory does not own could not be pruned after its file is deleted. */
 function refuseUnowned(units: readonly SourceUnit[], owns: readonly string[] | undefined): void {
   const other = units.find(({ unit, isFollower }) => !isFollower && !isOwned(unit.name, owns));
   if (other === undefined) return;
@@ -303,25 +303,25 @@ export const parseKnown = ({ name, text = "", files = [] }: UnitView): Unit =>
     files.map((file) => ({ ...file, text: file.text ?? "" })),
   );
 
-/** Removed units whose place one takes that does not run yet, and those that name them. Each with the one that takes the place. */
+/** Maps each removed unit, and those that refer to it, to its replacement, if that is not running yet. */
 export function replacedBy({
   changes,
   removed,
 }: Pick<Plan, "changes" | "removed">): ReadonlyMap<UnitView, string> {
   const fresh = changes.filter(({ contents, isDown }) => contents === "new" || isDown);
-  const takers = new Map<UnitView, string>();
+  const replacements = new Map<UnitView, string>();
   for (const old of removed) {
-    const taker = fresh.find(({ local }) => takesPlaceOf(local.unit, old));
-    if (taker) takers.set(old, taker.name);
+    const replacement = fresh.find(({ local }) => conflictsWith(local.unit, old));
+    if (replacement) replacements.set(old, replacement.name);
   }
-  for (const [{ name }, taker] of takers)
+  for (const [{ name }, replacement] of replacements)
     for (const other of removed)
-      if (!takers.has(other) && other.text?.includes(name)) takers.set(other, taker);
-  return takers;
+      if (!replacements.has(other) && other.text?.includes(name)) replacements.set(other, replacement);
+  return replacements;
 }
 
-/** Whether both cannot run on one machine: by Conflicts=, or because they run the same command, or listen or mount the same. */
-function takesPlaceOf(unit: Unit, { name, text = "" }: UnitView): boolean {
+/** Whether the units exclude each other: by Conflicts=, or by the same command, socket, bus name or mount source. */
+function conflictsWith(unit: Unit, { name, text = "" }: UnitView): boolean {
   const says = (patterns: readonly string[], other: string) =>
     patterns.some((pattern) => matchGlob(pattern, other));
   const claims = claimsIn(text);

@@ -12,7 +12,7 @@ export type Drifts = DriftAnswer["drifts"];
 /** Pause before the machines are asked again, in milliseconds. */
 const PAUSE_MS = 500;
 
-/** What is not on the machines as the cluster has left it, of these units. */
+/** The drift of these units on the machines. */
 export async function driftOf({ client }: Session, names: readonly string[]): Promise<Drifts> {
   const { drifts, unreached } = await client.call("GET /v1/drift");
   for (const { machine, problem } of unreached)
@@ -22,8 +22,8 @@ export async function driftOf({ client }: Session, names: readonly string[]): Pr
 }
 
 /**
- * Has files pushed again and units started that were changed or stopped by hand.
- * @throws FlotillaError `drift-left` for what the machines have of their own: nobody knows here why
+ * Restores modified files, and starts units that were stopped manually.
+ * @throws FlotillaError `drift-left` for local additions on the machines, which may be deliberate
  */
 export async function repair(session: Session, drifts: Drifts, timeoutMs: number): Promise<void> {
   const { client, clock } = session;
@@ -48,7 +48,7 @@ export async function repair(session: Session, drifts: Drifts, timeoutMs: number
   });
 }
 
-/** What is different on a machine, with the difference of the file if there is one. */
+/** Describes the drift on a machine, with a diff if a file was modified. */
 export function describeDrift({
   unit,
   machine,

@@ -26,13 +26,13 @@ const flags = {
 export type PruneConsent = { readonly [Option in keyof typeof flags]?: boolean };
 
 /** A removal that an incomplete checkout must not cause, and the flag that permits it. */
-export interface BlockedRemoval {
+interface BlockedRemoval {
   readonly flag: string;
   readonly reason: string;
 }
 
 /** The removals of a plan that need a flag that the user has not given. */
-export async function blockedRemovals(
+async function blockedRemovals(
   client: Client,
   { plan, tree, known }: { readonly plan: Plan; readonly tree: Tree; readonly known: readonly UnitView[] },
   consent: PruneConsent,
@@ -92,10 +92,10 @@ export function refuseBlocked(blocked: readonly BlockedRemoval[]): void {
 // Everything that `apply` can warn of or refuse before it acts belongs here or in the survey, because the real run, the dry run
 // and `diff` share both.
 
-export interface Review extends Survey {
+interface Review extends Survey {
   readonly stages: readonly Stage[];
   readonly blocked: readonly BlockedRemoval[];
-  /** Why the plan cannot be carried out. */
+  /** Why the plan cannot be executed. */
   readonly refusal: FlotillaError | undefined;
 }
 
@@ -137,7 +137,7 @@ export async function review(
   return { ...found, stages, warnings: [...distinct.values()], blocked, refusal };
 }
 
-/** The lines of the plan for people. */
+/** The plan as text. */
 export const describeReview = ({ plan }: Review, drifts: Drifts): string[] => [
   ...drifts.flatMap(describeDrift),
   ...describePlan(plan, callMachine),

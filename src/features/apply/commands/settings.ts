@@ -9,7 +9,7 @@ import { describeFault } from "../../../util/faults.ts";
 import { readSettings } from "../../../util/text-file.ts";
 import { parseToml } from "../../../util/toml.ts";
 
-/** Names and patterns of units for which a directory states the desired state. */
+/** A name or pattern, with the desired state that flotilla.toml gives it. */
 export interface StatedUnits {
   readonly pattern: string;
   readonly desired: DesiredState;
@@ -17,7 +17,7 @@ export interface StatedUnits {
   readonly at: string;
 }
 
-/** A unit that is made of a unit template. */
+/** A unit that is rendered from a unit template. */
 export interface RenderedSource {
   readonly template: string;
   readonly set: Settings;
@@ -25,7 +25,7 @@ export interface RenderedSource {
   readonly at: string;
 }
 
-/** What flotilla.toml says. */
+/** The settings in flotilla.toml. */
 export interface DirectorySettings {
   readonly states: readonly StatedUnits[];
   readonly rendered: readonly RenderedSource[];
@@ -175,5 +175,5 @@ export function expandBraces(text: string, at?: string, room = NAMES_MAX): strin
 }
 
 /** The text with the ranges that releases up to 0.5.0 read in it: `{01..03}` was `{1..3}`. */
-export const withoutLeadingZeros = (text: string): string =>
+const withoutLeadingZeros = (text: string): string =>
   text.replace(/\{0*(\d{1,15})\.\.0*(\d{1,15})\}/g, "{$1..$2}");

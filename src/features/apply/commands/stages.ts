@@ -15,7 +15,7 @@ import { type Change, needsOf, type Plan, replacedBy } from "./plan.ts";
 
 export const nameOf = ({ name }: { readonly name: string }): string => name;
 
-/** Asks the cluster for a state of each unit. */
+/** Sets the desired state of each unit. */
 export async function setStates<Unit extends { readonly name: string }>(
   { client }: Session,
   units: readonly Unit[],
@@ -27,7 +27,7 @@ export async function setStates<Unit extends { readonly name: string }>(
   }
 }
 
-/** Waits until the units are where they should be, and tells it of each. Returns those that do not get there. */
+/** Waits for the units to reach the goal, and prints each that does. Returns the failures. */
 export async function attempt(
   session: Session,
   names: readonly string[],
@@ -42,7 +42,7 @@ export async function attempt(
   return waitForUnits(session, { names, revised, goal, timeoutMs, isPatient: false, onReached });
 }
 
-/** As `attempt`, but throws about those that do not get there. */
+/** Like `attempt`, but throws if any unit fails. */
 export async function reach(
   session: Session,
   names: readonly string[],
@@ -55,22 +55,22 @@ export async function reach(
 /** The changes of one group: they are on one machine, and pass or fail together. */
 export interface Step {
   readonly changes: readonly Change[];
-  /** Units that change before. If one of them fails, these keep what they have. */
+  /** Units that change earlier. If one of them fails, this step is skipped. */
   readonly after: readonly string[];
-  /** Those of the changes that the members roll out. The others follow once that has succeeded. */
+  /** The changes that the members roll out. The others follow once the rollout has succeeded. */
   readonly rolled: readonly Change[];
 }
 
 /** Steps that do not wait for each other. */
 export type Stage = readonly Step[];
 
-/** Whether the change gives a running unit another start, which it may not survive. */
+/** Whether the change restarts a running unit. */
 export const needsVerification = ({ contents, known, desired }: Change): boolean =>
   contents === "changed" && known?.desired === "launched" && desired === "launched";
 
 /**
- * The order of the changes: what others need comes first. Running instances of one template change one after the other, so that
- * the rest of them is there meanwhile. With `canRoll` the members do that; otherwise each instance gets a stage of its own.
+ * Orders the changes, dependencies first. Running instances of a template change one at a time, so that the others keep
+ * serving. With `canRoll` the members do that; otherwise each instance gets its own stage.
  */
 export function stagesOf(
   changes: readonly Change[],
@@ -100,7 +100,7 @@ export function stagesOf(
   const levelOf = (key: string): number => {
     const known = levels.get(key);
     if (known !== undefined) return known;
-    levels.set(key, 0); // Groups that need each other are in no order.
+    levels.set(key, 0); // Breaks a dependency cycle.
     const members = groups.get(key) ?? [];
     const needed = members
       .flatMap(({ name }) => [...closureOf(name, needsOf(catalog)), ...proxiesOf(name)])
@@ -110,7 +110,7 @@ export function stagesOf(
     const gapAfter = (name: string): number => Number(own.length === 0 || !catalog.get(name)?.runsOnce);
     const levelAfter = (names: readonly string[]) =>
       Math.max(0, ...names.map((name) => levelOf(groupOf(name)) + gapAfter(name)));
-    const leastLevel = levelAfter(needed); // Those may be instances of the same template, and take their turns.
+    const leastLevel = levelAfter(needed); // Evaluated first, because dependencies may be instances of the same template.
     const instances = members.filter(needsVerification);
     const templates = new Set(instances.flatMap(({ name }) => parseUnitName(name).template ?? []));
     const former = [...templates].flatMap((template) => turns.get(template) ?? []);
@@ -125,7 +125,7 @@ export function stagesOf(
     return level;
   };
   for (const key of groups.keys()) levelOf(key);
-  // A circle may leave a level empty.
+  // A dependency cycle may leave a level empty.
   return stages.filter((stage) => stage !== undefined);
 }
 
@@ -167,7 +167,7 @@ function groupChanges(
   return { groupOf: (name) => rootOf(ownGroupOf(name)), rolled: new Set(rolled) };
 }
 
-/** Of each unit that has failed, or keeps what it had because it comes after one: the failed one. */
+/** Maps each unit that failed, or was skipped because of a failure, to the failed unit. */
 export function causesOf(failed: readonly string[], stages: readonly Stage[]): ReadonlyMap<string, string> {
   const causes = new Map<string, string>();
   for (const { changes, after } of stages.flat()) {
@@ -200,13 +200,16 @@ export const divideStage = (stage: Stage): { lowered: Change[]; plain: Stage; ro
   rolling: stage.filter(({ rolled }) => rolled.length > 0),
 });
 
-/** The submissions of the definitions that are not rolled out, and the units that start afterwards. Each trial has its own request. */
+/**
+ * The submissions of definitions that are not rolled out, and the units that start afterwards. Each verified group has
+ * its own request.
+ */
 export function divideSteps(steps: Stage): { submissions: Change[][]; started: Change[] } {
   const groups = steps.map(({ changes, rolled }) => changes.filter((one) => !rolled.includes(one)));
-  const trials = groups.filter((group) => group.some(needsVerification));
+  const verified = groups.filter((group) => group.some(needsVerification));
   const others = groups.filter((group) => !group.some(needsVerification)).flat();
   return {
-    submissions: [others, ...trials]
+    submissions: [others, ...verified]
       .map((group) => group.filter(({ contents }) => contents !== "same"))
       .filter(({ length }) => length > 0),
     started: changesOf(steps).filter((one) => isRaised(one) || one.isRetried),

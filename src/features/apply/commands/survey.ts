@@ -14,7 +14,7 @@ import { readTree, readUnits, type SourceUnit, type Tree } from "./directory.ts"
 import { isOwned, type Plan, parseKnown, planApply, toCheck } from "./plan.ts";
 import type { DirectorySettings } from "./settings.ts";
 
-/** What a submit of these units would do. Rejects if it would be refused. */
+/** The effect of submitting these units. Rejects if the submission would be refused. */
 export async function requestCheck(
   client: Client,
   request: BodyOf<"POST /v1/units/check">,
@@ -27,7 +27,7 @@ export async function requestCheck(
 
 type DryRunAnswer = Omit<AnswerOf<"POST /v1/dry-run">, "revision">;
 
-/** The warnings that these requests would draw. Rejects if one of them would be refused. */
+/** The warnings that these requests would cause. Rejects if one of them would be refused. */
 export async function requestDryRun(client: Client, request: DryRunRequest): Promise<DryRunAnswer> {
   const answers: DryRunAnswer[] = [];
   for (const body of dryRunInParts(request))
@@ -38,8 +38,8 @@ export async function requestDryRun(client: Client, request: DryRunRequest): Pro
   };
 }
 
-/** Each part has the requests about its own units and about those of no part. It does not see the units of other parts. */
-export function dryRunInParts({ units, requests }: DryRunRequest): DryRunRequest[] {
+/** Each batch has the requests about its own units and about units of no batch. It does not see the units of other batches. */
+function dryRunInParts({ units, requests }: DryRunRequest): DryRunRequest[] {
   const given = new Set(units.map(({ name }) => name));
   return (units.length === 0 ? [[]] : unitsInParts(units)).map((part) => {
     const own = new Set(part.map(({ name }) => name));
@@ -78,7 +78,7 @@ export interface Survey {
   readonly warnings: readonly Warning[];
 }
 
-/** Reads a directory and the cluster, and plans how the cluster becomes what the directory says. Changes nothing. */
+/** Reads a directory and the cluster, and plans the changes. Changes nothing. */
 export async function survey(
   { client }: Session,
   directory: string,
@@ -118,8 +118,8 @@ async function readSettingsIn(
   );
 }
 
-/** Names in each unit the services that are pruned entirely and have one of its hosts, so that the cluster lets it have their routes. */
-export function withPrunedRoutes(
+/** Lets each unit take over the routes of services that are pruned entirely and share a host name with it. */
+function withPrunedRoutes(
   units: readonly SourceUnit[],
   known: readonly KnownUnit[],
   owns: readonly string[] | undefined,

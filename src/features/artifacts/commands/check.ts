@@ -1,4 +1,3 @@
-import type { ReadEntry } from "tar/read-entry";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createReadStream, existsSync } from "node:fs";
@@ -6,6 +5,7 @@ import { open } from "node:fs/promises";
 import { dirname, join, posix } from "node:path";
 import { pipeline } from "node:stream";
 import { createGunzip } from "node:zlib";
+import type { ReadEntry } from "tar/read-entry";
 import type { Candidate } from "../../../cli/units/resolve.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
@@ -14,7 +14,7 @@ import { type Artifact, artifactOf } from "../options.ts";
 import { describeUrl } from "./download.ts";
 
 /** Enough to recognize a format, and to hold a #! line. */
-export const HEAD_BYTES = 512;
+const HEAD_BYTES = 512;
 const BLOCK = 512;
 const LINKS_MAX = 40;
 
@@ -29,7 +29,7 @@ const normalize = (path: string): string => posix.join("/", path, ".").slice(1);
  * Lists an uncompressed tar archive. Undefined: it uses a rare extension, such as sparse files, so only a machine can judge it.
  * Rejects if the archive is damaged.
  */
-export async function listTar(stream: AsyncIterable<Buffer>): Promise<Listing | undefined> {
+async function listTar(stream: AsyncIterable<Buffer>): Promise<Listing | undefined> {
   const { Parser } = await import("tar/parse");
   const listing = new Map<string, Entry>([["", { kind: "directory" }]]);
   /** The first event that ends the listing. */
@@ -78,7 +78,7 @@ function addEntry(listing: Map<string, Entry>, entry: ReadEntry): boolean {
 }
 
 /** Undefined: the path leads out of the archive, so only a machine knows what is there. */
-export function findIn(listing: Listing, path: string): Found | undefined {
+function findIn(listing: Listing, path: string): Found | undefined {
   const found = follow(listing, path);
   if (found?.kind !== "missing") return found;
   const [top, ...others] = [...listing.keys()].filter((name) => /^[^./][^/]*$/.test(name));

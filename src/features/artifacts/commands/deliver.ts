@@ -36,7 +36,7 @@ const shippedOf = (candidates: readonly Candidate[]): Shipped[] =>
     return artifact && candidate.local ? { candidate, artifact, source: candidate.local.source } : [];
   });
 
-/** Brings the artifacts of these units to every machine that may run them. Nothing else changes. */
+/** Copies the artifacts of these units to every machine that may run them. Changes nothing else. */
 export async function deliverArtifacts(session: Session, candidates: readonly Candidate[]): Promise<void> {
   const shipped = shippedOf(candidates);
   if (shipped.length === 0) return;

@@ -5,7 +5,7 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { createClient } from "../../../../src/api/client/client.ts";
 import { describePlan } from "../../../../src/features/apply/commands/describe.ts";
-import { carryOut } from "../../../../src/features/apply/commands/execute.ts";
+import { execute } from "../../../../src/features/apply/commands/execute.ts";
 import { expandBraces } from "../../../../src/features/apply/commands/settings.ts";
 import { stagesOf } from "../../../../src/features/apply/commands/stages.ts";
 import { survey } from "../../../../src/features/apply/commands/survey.ts";
@@ -59,7 +59,7 @@ async function scene(...machines: readonly string[]) {
       [...plan.prerequisites, ...plan.changes],
       units.map(({ unit }) => unit),
     );
-    await carryOut(session, plan, stages, 10_000);
+    await execute(session, plan, stages, 10_000);
     return stages.map((stage) => stage.map(({ changes }) => changes.map(({ name }) => name).join(" ")));
   };
   const states = () =>
