@@ -1,5 +1,6 @@
 import { statusOn } from "../../api/contract/health.ts";
 import type { Observed, Reason, UnitView } from "../../api/contract/unit.ts";
+import { holdsMs } from "../../core/unit/status.ts";
 import { sleep } from "../../util/clock.ts";
 import { showProgress } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
@@ -26,12 +27,6 @@ export type Verdict =
   | { readonly kind: "undone"; readonly afterMs: number }
   | { readonly kind: "failed"; readonly afterMs: number; readonly on: Observed | undefined };
 
-/** A service that dies soon is active first: systemd calls a Type=simple service active when it forks. */
-const steadyMs = 1000;
-/** A failed unit still shows as failed for a moment after its new start was requested. */
-const failedMs = 200;
-/** After this time, an inactive unit counts as done (Type=oneshot), and a restarting one as failed. fleet has the same value. */
-const undecidedMs = 2000;
 /** With the default start period, a slow service is unhealthy before it is ready. A release gets this much longer too. */
 const slowStartMs = 20_000;
 /** Machines that were just adopted are taken over within seconds. */
@@ -53,7 +48,7 @@ export function judge(unit: UnitView | undefined, goal: Goal, machines: readonly
   if (unit.movingTo !== null && (goal === "loaded" || goal === "launched")) return waiting;
   const isLowered = goal === "stopped" || goal === "inactive";
   if (isLowered && unit.reasons.some(({ constraint }) => constraint === "needed"))
-    return { kind: "needed", afterMs: failedMs };
+    return { kind: "needed", afterMs: holdsMs.failed };
   // If its machine cannot be reached, the unit may still run until its end is proven.
   if (goal === "inactive")
     return unit.machine === null && unit.current === "inactive" ? reached() : orProblem(unit, waiting);
@@ -97,13 +92,13 @@ function orProblem(unit: UnitView, verdict: Verdict, machineId?: string): Verdic
   if (verdict.kind === "waiting" && unit.reasons.some(({ constraint }) => constraint === "restore"))
     return { kind: "held", afterMs: adoptingMs };
   if (verdict.kind === "waiting" && unit.reasons.some(({ constraint }) => constraint === "missing"))
-    return { kind: "lacking", afterMs: failedMs };
+    return { kind: "lacking", afterMs: holdsMs.failed };
   const problem = unit.reasons.find(
     (reason) => isProblem(reason) && (machineId === undefined || reason.machine === machineId),
   );
   if (verdict.kind !== "waiting" || problem === undefined) return verdict;
   return failed(
-    undecidedMs,
+    holdsMs.completed,
     unit.observed.find(({ machine }) => machine.id === problem.machine),
   );
 }
@@ -128,7 +123,7 @@ function judgeOn(unit: UnitView, machineId: string, goal: Goal): Verdict {
     return isDown && unit.current !== "launched" ? reached() : waiting;
   }
   if (on.load === "not-found" || on.load === "unknown") return waiting;
-  if (on.load !== "loaded") return failed(failedMs, on);
+  if (on.load !== "loaded") return failed(holdsMs.failed, on);
   if (goal === "launched") return judgeLaunched(unit, on);
   return unit.current === "inactive" ? waiting : reached();
 }
@@ -139,22 +134,22 @@ function judgeLaunched(unit: UnitView, on: Observed): Verdict {
   const { state, code } = statusOn(unit, on);
   switch (code) {
     case "running":
-      return reached(unit.type === "service" && !unit.replication ? steadyMs : 0);
+      return reached(unit.type === "service" && !unit.replication ? holdsMs.ready : 0);
     case "done":
       return reached();
     case "exited":
-      return unit.pending === null ? reached(undecidedMs) : waiting;
+      return unit.pending === null ? reached(holdsMs.completed) : waiting;
     case "process-failed":
       // The unit may be about to move because of the failure.
-      return unit.pending === null ? failed(unit.isGlobal ? undecidedMs : failedMs, on) : waiting;
+      return unit.pending === null ? failed(unit.isGlobal ? holdsMs.completed : holdsMs.failed, on) : waiting;
     case "given-up":
     case "check-unable":
-      return failed(failedMs, on);
+      return failed(holdsMs.failed, on);
     case "unhealthy":
       return failed(slowStartMs, on);
     default:
       // The reasons may show a better cause than a failed step.
-      return state === "failed" && code !== "step-failed" ? failed(undecidedMs, on) : waiting;
+      return state === "failed" && code !== "step-failed" ? failed(holdsMs.completed, on) : waiting;
   }
 }
 
