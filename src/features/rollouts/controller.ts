@@ -15,32 +15,39 @@ import { isGlobalLoadedOn } from "../../core/schedule/constraint.ts";
 import { schedule } from "../../core/schedule/schedule.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { destroyCommand, orphans, withUsers } from "../../core/schedule/wanted.ts";
-import { parseUnitName } from "../../core/unit/name.ts";
 import { describeFailedStart, holdsMs, isFailure, statusWith, worstOf } from "../../core/unit/status.ts";
-import { isPart, parseUnit, type Unit } from "../../core/unit/unit.ts";
+import { parseUnit, type Unit } from "../../core/unit/unit.ts";
 import { sleep } from "../../util/clock.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import {
   type Advance,
-  CANARY_MS,
   type Condition,
   decideRollout,
   type Finding,
   isWithdrawn,
+  minHealthyMsOfRequest,
   type RolloutFacts,
   reversal,
   targetOf,
 } from "./decisions.ts";
-import { isRestart, isSame, isUnderWay, type Rollout, type RolloutProgress } from "./state.ts";
+import { isRestart, isUnderWay, type Rollout, type RolloutProgress } from "./state.ts";
 
-export function findingOn(
-  context: LeaderContext & Checks,
-  unit: string,
-  machine: string | undefined,
-): Finding {
-  const { view, controllers } = context;
-  const status = statusOn({ view, machines: controllers }, unit, machine, context);
-  if (status.code === "unreachable") return unreachable(context, unit, machine ?? "");
+declare module "../../core/leader/leader.ts" {
+  interface Leader {
+    readonly rollouts: Rollouts;
+  }
+}
+
+/*
+ * Two controllers verify new revisions. The verifier accepts or rolls back the running units that one request has changed.
+ * A rollout submits one such request for each step, and also watches what the verifier does not: restarts, rollbacks, a global
+ * unit on one machine, and the units of earlier steps. Both judge a unit with the functions that follow.
+ */
+
+function findingOn(leader: LeaderContext & Checks, unit: string, machine: string | undefined): Finding {
+  const { view, controllers } = leader;
+  const status = statusOn({ view, machines: controllers }, unit, machine, leader);
+  if (status.code === "unreachable") return unreachable(leader, unit, machine ?? "");
   const address = view.state.machines.get(machine ?? "")?.address;
   const { load, active, sub } = controllers.get(machine ?? "")?.units?.of(unit).state ?? {};
   const why =
@@ -50,67 +57,103 @@ export function findingOn(
   return { ...status, why };
 }
 
-export const unreachable = ({ view }: LeaderContext, unit: string, machine: string): Finding => ({
+const unreachable = ({ view }: LeaderContext, unit: string, machine: string): Finding => ({
   ...statusWith("unreachable"),
   why: `${unit} could not be verified, because ${view.state.machines.get(machine)?.address ?? machine} became unreachable`,
 });
+
+/** The status of a unit on each reachable machine that is to run it. `records` are the units that changed with it. */
+function judgeUnit(leader: Leader, { name }: UnitRecord, records: readonly UnitRecord[]): Finding[] {
+  const { placer, view } = leader;
+  const { machines, placements } = view.state;
+  if (view.catalog.globals.has(name)) {
+    const eligible = [...machines.values()].filter((machine) => isGlobalLoadedOn(view, name, machine));
+    const all = eligible.map(({ id }) => findingOn(leader, name, id));
+    const reached = all.filter(({ code }) => code !== "unreachable");
+    // A new leader may not have reached any of them yet.
+    return reached.length > 0 ? reached : all;
+  }
+  const finding = findingOn(leader, name, placements.get(name)?.machine);
+  if (finding.code !== "unplaced") return [finding];
+  const refusals = placer.refusals(name);
+  if (!isUnplaceable(refusals) || !wouldFit(view, name, records)) return [finding];
+  const lines = refusals.map(({ constraint, message }) => `${constraint}: ${message}`);
+  return [
+    { ...finding, state: "failed", why: `${name} cannot be placed on any machine: ${lines.join("; ")}` },
+  ];
+}
+
+/** Whether a machine would take the unit with its previous definition. If none would, the new one is not the cause. */
+const wouldFit = (view: View, name: string, records: readonly UnitRecord[]): boolean =>
+  asIf(view, records.flatMap(withPreviousDefinition), () => schedule(view, name).kind === "place");
+
+const withPreviousDefinition = ({ name, trial }: UnitRecord): Unit[] =>
+  trial ? [parseUnit(name, trial.former.text, name, trial.former.files)] : [];
+
+/** A unit that may still run elsewhere is only waiting: it is placed once it is proven to have stopped. */
+const isUnplaceable = (refusals: readonly { readonly constraint: string }[]): boolean =>
+  refusals.length > 0 && refusals.every(({ constraint }) => constraint !== "takeover");
+
+/** There are no findings for a global unit that no machine is eligible for. It must not hold anything up. */
+const worstFinding = (findings: readonly Finding[]): Finding =>
+  worstOf(findings) ?? { ...statusWith("running"), why: "" };
 
 /**
  * Rejects unless these machines still answer. A unit that has cut its machine off looks ready until the connection times out,
  * which can take longer than its verification.
  */
-export async function confirmContact(
-  { controllers }: LeaderContext,
-  machines: Iterable<string>,
-): Promise<void> {
+async function confirmContact({ controllers }: LeaderContext, machines: Iterable<string>): Promise<void> {
   await Promise.all([...machines].map((machine) => controllers.get(machine)?.link?.states([])));
 }
 
-/** A unit that fails so often during one trial has failed, even if systemd restarts it each time. */
+// The verifier
+
+/** A unit that fails this often during its verification has failed, even if systemd restarts it each time. */
 const FAILURES_MAX = 3;
-/** Delay before a trial that could not be ended is judged again, in milliseconds. */
+/** The delay before another attempt to end a verification. */
 const RETRY_MS = 500;
 
 /**
- * Follows running units that got new contents. If these run for a moment, the former contents are removed. If they do not start,
- * the unit gets the former ones back. Both are in the replicated state, so the next leader goes on with it.
+ * Verifies running units whose definitions have changed. A new definition is accepted once the unit has stayed ready, and
+ * rolled back if the unit fails. Both definitions are in the replicated state, so the next leader can continue.
  */
-export function createVerifier(context: Leader): Part {
-  const { clock, view, propose, log, watchers } = context;
-  const over = new AbortController();
-  const waiting = { clock, watchers, signal: over.signal };
-  /** The units of each trial, by the generation that began it. */
-  const trials = new Map<number, Set<string>>();
+function createVerifier(leader: Leader): Part {
+  const { clock, view, propose, log, watchers } = leader;
+  const term = new AbortController();
+  const waiting = { clock, watchers, signal: term.signal };
+  /** The units of each verification, by the generation that began it. */
+  const verifications = new Map<number, Set<string>>();
 
   const recordsOf = (since: number): UnitRecord[] =>
-    [...(trials.get(since) ?? [])].flatMap((unit) => {
+    [...(verifications.get(since) ?? [])].flatMap((unit) => {
       const record = view.state.units.get(unit);
       return record?.trial?.since === since ? record : [];
     });
-  /** Undefined: this leader's term, or the trial itself, is over. */
+  /** Returns undefined if the leader's term or the verification has ended. */
   const verdictOn = async (since: number, hosts: Hosts): Promise<Verdict | undefined> => {
-    const judge = () => judgeTrial(context, recordsOf(since), hosts);
+    const judge = () => judgeRequest(leader, recordsOf(since), hosts);
     for (let failures = 0; ; ) {
       const now = judge();
       if (now.state === "failed" && ++failures >= FAILURES_MAX) return now;
       const units = recordsOf(since).map(({ name }) => name);
       if (units.length === 0) return undefined;
       if (now.isLost) return now;
-      const holdMs = now.state === "ready" ? minHealthyMs(view, recordsOf(since)) : holdsMs[now.state];
+      const holdMs =
+        now.state === "ready" ? minHealthyMsOfRequest(view, recordsOf(since)) : holdsMs[now.state];
       const isUnchanged = ({ state, isLost }: Verdict) => state === now.state && !isLost;
       const next = await awaitChange(waiting, units, holdMs, () =>
         isUnchanged(judge()) && recordsOf(since).length === units.length ? undefined : "changed",
       );
-      const hasHeld = next === undefined && (hasFailed(now) || (await doAnswer(context, hosts)));
-      if (over.signal.aborted) return undefined;
-      // Not everything that counts here is reported as a change.
+      const hasHeld = next === undefined && (hasFailed(now) || (await areReachable(leader, hosts)));
+      if (term.signal.aborted) return undefined;
+      // Some changes of the verdict cause no notification.
       const then = judge();
       if (hasHeld && isUnchanged(then)) return then;
     }
   };
   const conclude = async (since: number, verdict: Verdict): Promise<void> => {
     const records = recordsOf(since);
-    const problem = hasFailed(verdict) ? whyNotBack(records) : undefined;
+    const problem = hasFailed(verdict) ? rollbackObstacle(records) : undefined;
     const goesBack = hasFailed(verdict) && problem === undefined;
     const why = hasFailed(verdict) ? verdict.why : "started successfully";
     const names = records.map(({ name }) => name);
@@ -124,10 +167,10 @@ export function createVerifier(context: Leader): Part {
     if (!answer.ok)
       log("info", `could not finish verifying the new revision: ${answer.message}`, { unit: names[0] ?? "" });
   };
-  /** Why the units cannot get their former contents back: other units may have changed since. */
-  const whyNotBack = (records: readonly UnitRecord[]): string | undefined => {
+  /** The previous definitions can be invalid by now, because other units may have changed. */
+  const rollbackObstacle = (records: readonly UnitRecord[]): string | undefined => {
     try {
-      checkGroups(view, records.flatMap(formerUnit));
+      checkGroups(view, records.flatMap(withPreviousDefinition));
       return undefined;
     } catch (error) {
       return describeError(error);
@@ -135,7 +178,7 @@ export function createVerifier(context: Leader): Part {
   };
   const follow = async (since: number): Promise<void> => {
     const hosts: Hosts = new Map();
-    while (!over.signal.aborted) {
+    while (!term.signal.aborted) {
       const verdict = await verdictOn(since, hosts);
       if (verdict === undefined) return;
       try {
@@ -150,89 +193,78 @@ export function createVerifier(context: Leader): Part {
   const look = (units: Iterable<string>): void => {
     for (const unit of units) {
       const since = view.state.units.get(unit)?.trial?.since;
-      if (since === undefined || over.signal.aborted) continue;
-      const members = trials.get(since);
-      trials.set(since, (members ?? new Set<string>()).add(unit));
+      if (since === undefined || term.signal.aborted) continue;
+      const members = verifications.get(since);
+      verifications.set(since, (members ?? new Set<string>()).add(unit));
       // The other units of the request are in the same change.
-      if (!members) queueMicrotask(() => void follow(since).finally(() => trials.delete(since)));
+      if (!members) queueMicrotask(() => void follow(since).finally(() => verifications.delete(since)));
     }
   };
-  // Long lists of units are reported in batches, but a trial must know all its units at once.
-  const stopListening = context.replica.onChange((changes) => changes !== "all" && look(changes.units));
+  // `look` receives long lists of units in batches, but a verification must know all its units at once.
+  const stopListening = leader.replica.onChange((changes) => changes !== "all" && look(changes.units));
   return {
     look,
     end: () => {
       stopListening();
-      over.abort();
+      term.abort();
     },
   };
 }
 
-/** The longest MinHealthyTime= of these units. The first instance with a definition is the canary for the other instances. */
-function minHealthyMs({ state, catalog }: View, records: readonly UnitRecord[]): number {
-  const hashes = new Set(records.map(({ hash }) => hash));
-  const accepted = [...state.units.values()].filter(
-    ({ hash, desired, trial }) => hashes.has(hash) && desired === "launched" && trial === undefined,
-  );
-  const isAccepted = (record: UnitRecord, template: string): boolean =>
-    accepted.some((other) => parseUnitName(other.name).template === template && isSame(other, record));
-  const times = records.map((record) => {
-    const { template } = parseUnitName(record.name);
-    const isCanary = template !== undefined && !isPart(record.name) && !isAccepted(record, template);
-    return catalog.get(record.name)?.flotilla.minHealthyMs ?? (isCanary ? CANARY_MS : holdsMs.ready);
-  });
-  return Math.max(...times);
-}
-
-/** `isLost`: a machine is gone for good, so there is nothing to wait for. */
+/** `isLost` means that a machine is permanently gone, so there is nothing to wait for. */
 type Verdict = Finding & { readonly isLost?: true };
 
-/** The machines that may have started the new contents, by unit and machine. `stay` is absent for a global unit. */
-type Hosts = Map<string, { readonly unit: string; readonly machine: string; readonly stay?: number }>;
+/** The machines that may have started the new definitions, by unit and machine. A global unit has no placement number. */
+type Hosts = Map<
+  string,
+  { readonly unit: string; readonly machine: string; readonly placementNumber?: number }
+>;
 
 const hasFailed = ({ state }: Verdict): boolean => state === "failed" || state === "unknown";
 
-/** Why a machine does not answer is logged with the loss of its connection. */
-const doAnswer = (context: Leader, hosts: Hosts): Promise<boolean> =>
-  confirmContact(context, new Set([...hosts.values()].map(({ machine }) => machine))).then(
+/** The error is dropped because it is logged with the loss of the connection. */
+const areReachable = (leader: Leader, hosts: Hosts): Promise<boolean> =>
+  confirmContact(leader, new Set([...hosts.values()].map(({ machine }) => machine))).then(
     () => true,
     () => false,
   );
 
 /**
- * Judges units that got new contents in one request, and adds their machines to `hosts`. The contents may be what made a machine
- * fail, so they must be rolled back before a failover takes them to the next one.
+ * Judges the units that one request has changed, and adds their machines to `hosts`. A new definition may be what made a
+ * machine fail, so it must be rolled back before a failover takes it to the next machine.
  */
-function judgeTrial(context: Leader, records: readonly UnitRecord[], hosts: Hosts): Verdict {
-  const { machines, stays } = context.view.state;
-  for (const { name } of records) noteHosts(context, name, hosts);
+function judgeRequest(leader: Leader, records: readonly UnitRecord[], hosts: Hosts): Verdict {
+  const { machines, stays } = leader.view.state;
+  for (const { name } of records) addHosts(leader, name, hosts);
   const names = new Set(records.map(({ name }) => name));
-  const silent: Finding[] = [];
-  for (const { unit, machine, stay } of hosts.values()) {
+  const disconnected: Finding[] = [];
+  for (const { unit, machine, placementNumber } of hosts.values()) {
     if (!names.has(unit)) continue;
-    const { left } = stays.get(unit)?.find(({ generation }) => generation === stay) ?? {};
+    const { left } = stays.get(unit)?.find(({ generation }) => generation === placementNumber) ?? {};
     const isLost =
-      stay === undefined ? machines.get(machine)?.status === "lost" : left && left.proof !== "stopped";
-    if (isLost) return { ...unreachable(context, unit, machine), isLost: true };
-    if (!left && machines.has(machine) && !context.controllers.get(machine)?.units)
-      silent.push(unreachable(context, unit, machine));
+      placementNumber === undefined
+        ? machines.get(machine)?.status === "lost"
+        : left && left.proof !== "stopped";
+    if (isLost) return { ...unreachable(leader, unit, machine), isLost: true };
+    if (!left && machines.has(machine) && !leader.controllers.get(machine)?.units)
+      disconnected.push(unreachable(leader, unit, machine));
   }
   const findings = records
-    .flatMap((record) => judgeUnit(context, record, records))
-    // A machine that was unreachable before the trial says nothing about the new contents.
+    .flatMap((record) => judgeUnit(leader, record, records))
+    // A machine that was unreachable before the change says nothing about the new definition.
     .map((one): Finding => (one.code === "unreachable" ? { ...one, state: "pending" } : one))
     .map((one): Finding => (isFailure(one) ? { ...one, state: "failed" } : one));
-  return worstOf([...silent, ...findings]) ?? { ...statusWith("running"), why: "" };
+  return worstFinding([...disconnected, ...findings]);
 }
 
-function noteHosts({ view, controllers }: Leader, unit: string, hosts: Hosts): void {
+function addHosts({ view, controllers }: Leader, unit: string, hosts: Hosts): void {
   const { placements, machines } = view.state;
   const placement = placements.get(unit);
   // The instances of a replica set restart in turn and never move, so they cannot take a fault to another machine.
   if (view.catalog.get(unit)?.flotilla.primary) return;
   if (placement && machines.get(placement.machine)?.status === "up") {
     const { machine } = placement;
-    hosts.set(`${unit} ${machine}`, { unit, machine, stay: placementNumberOf(placement) });
+    hosts.set(`${unit} ${machine}`, { unit, machine, placementNumber: placementNumberOf(placement) });
   }
   for (const machine of view.catalog.globals.has(unit) ? machines.values() : [])
     if (
@@ -243,53 +275,25 @@ function noteHosts({ view, controllers }: Leader, unit: string, hosts: Hosts): v
       hosts.set(`${unit} ${machine.id}`, { unit, machine: machine.id });
 }
 
-/** The status of a unit on each reachable machine that is to run it. `records` are the units that changed with it. */
-export function judgeUnit(context: Leader, { name }: UnitRecord, records: readonly UnitRecord[]): Finding[] {
-  const { placer, view } = context;
-  const { machines, placements } = view.state;
-  if (view.catalog.globals.has(name)) {
-    const meant = [...machines.values()].filter((machine) => isGlobalLoadedOn(view, name, machine));
-    const all = meant.map(({ id }) => findingOn(context, name, id));
-    const reached = all.filter(({ code }) => code !== "unreachable");
-    // A new leader may not have reached any of them yet.
-    return reached.length > 0 ? reached : all;
-  }
-  const finding = findingOn(context, name, placements.get(name)?.machine);
-  if (finding.code !== "unplaced") return [finding];
-  const refusals = placer.refusals(name);
-  // A unit that may still run elsewhere gets a machine after the proof that it does not.
-  const isLeaving = refusals.some(({ constraint }) => constraint === "takeover");
-  if (refusals.length === 0 || isLeaving || !wouldFit(view, name, records)) return [finding];
-  const lines = refusals.map(({ constraint, message }) => `${constraint}: ${message}`);
-  return [
-    { ...finding, state: "failed", why: `${name} cannot be placed on any machine: ${lines.join("; ")}` },
-  ];
-}
-
-/** Whether some machine takes the unit with its former contents. If none does, the new contents are not the reason. */
-const wouldFit = (view: View, name: string, records: readonly UnitRecord[]): boolean =>
-  asIf(view, records.flatMap(formerUnit), () => schedule(view, name).kind === "place");
-
-export const formerUnit = ({ name, trial }: UnitRecord): Unit[] =>
-  trial ? [parseUnit(name, trial.former.text, name, trial.former.files)] : [];
+// Rollouts
 
 /** Carries out the rollouts in the replicated state, so that they continue without the client and under the next leader. */
-export interface Rollouts extends Part {
+interface Rollouts extends Part {
   /** Whether a rollout keeps clients away from the unit on this machine. */
   isWithdrawn(unit: string, machine: string): boolean;
   /** Reverts a rollout. A rollout that is being reverted ends at once. */
   cancel(name: string, key: string): Promise<void>;
 }
 
-/** Not everything that a rollout waits for is reported as a change of a unit. */
-const LOOK_MS = 100;
+/** Some of the conditions that a rollout waits for cause no notification. */
+const POLL_MS = 100;
 
 type Progress = Partial<RolloutProgress>;
-type StepOrder = CommandOf<"rollout-advance">["order"];
+type StepCommand = CommandOf<"rollout-advance">["order"];
 
-export function createRollouts(leader: Leader): Rollouts {
+function createRollouts(leader: Leader): Rollouts {
   const { view, clock } = leader;
-  /** The rollouts under way, each with its last decision and the time since which that has stood. */
+  /** The rollouts in progress, each with its last decision and the time at which that was first made. */
   const followed = new Map<string, { readonly decision: string; readonly sinceMs: number } | undefined>();
   const facts = (): RolloutFacts => ({
     view,
@@ -297,7 +301,7 @@ export function createRollouts(leader: Leader): Rollouts {
     isRerouting: () => leader.upstreams.isBusy(),
   });
   const queue = createQueue<{ rollout: Rollout; advance: Advance }>(leader, {
-    restMs: [LOOK_MS, 2_000],
+    restMs: [POLL_MS, 2_000],
     decide: (name) => {
       const rollout = view.state.rollouts.get(name);
       if (!rollout || !isUnderWay(rollout)) {
@@ -310,12 +314,12 @@ export function createRollouts(leader: Leader): Rollouts {
       const sinceMs = last?.decision === decision ? last.sinceMs : clock.now();
       followed.set(name, { decision, sinceMs });
       const isDue = advance && !advance.isBlocked && clock.now() - sinceMs >= advance.holdMs;
-      return isDue ? { task: { rollout, advance } } : { againMs: LOOK_MS };
+      return isDue ? { task: { rollout, advance } } : { againMs: POLL_MS };
     },
     perform: async (_, { rollout, advance: { progress, verifiedOn = [] } }) => {
       await confirmContact(leader, verifiedOn);
       if (progress.stage === "verifying") await beginStep(leader, facts(), rollout, progress);
-      else await leader.inTurn(() => agree(leader, rollout, progress));
+      else await leader.inTurn(() => proposeAdvance(leader, rollout, progress));
     },
   });
   return {
@@ -323,7 +327,7 @@ export function createRollouts(leader: Leader): Rollouts {
       // A rollout is named after a template, which need not be stored, so the changed units do not reveal it.
       for (const [name, rollout] of view.state.rollouts)
         if (isUnderWay(rollout) && !followed.has(name)) followed.set(name, undefined);
-      // The other parts of the leader must have seen the change first.
+      // The other controllers must see the change first.
       if (followed.size > 0) queueMicrotask(() => queue.look([...followed.keys()]));
     },
     isWithdrawn: (unit, machine) =>
@@ -341,22 +345,43 @@ export function createRollouts(leader: Leader): Rollouts {
           });
         const reason =
           rollout.reason === null ? "cancelled" : `${rollout.reason}; the rollback was cancelled`;
-        await agree(leader, rollout, reversal(facts(), rollout, reason), undefined, key);
+        await proposeAdvance(leader, rollout, reversal(facts(), rollout, reason), undefined, key);
       }),
     end: queue.end,
   };
 }
 
-async function agree(
+async function proposeAdvance(
   { propose }: Leader,
   { name, id, serial }: Rollout,
   progress: Progress,
-  order?: StepOrder,
+  command?: StepCommand,
   key?: string,
 ): Promise<void> {
   resultOf(
-    await propose({ kind: "rollout-advance", name, id, serial, progress, ...(order && { order }) }, key),
+    await propose(
+      { kind: "rollout-advance", name, id, serial, progress, ...(command && { order: command }) },
+      key,
+    ),
   );
+}
+
+/** Unlike the verifier, a rollout does not wait for a unit that no machine can take. */
+function conditionOf(leader: Leader, unit: string, onMachine?: string): Condition {
+  const { view, placer } = leader;
+  const { state } = view;
+  const record = state.units.get(unit);
+  if (record?.desired !== "launched") return undefined;
+  if (onMachine !== undefined) {
+    const machine = state.machines.get(onMachine);
+    if (!machine) return undefined;
+    if (machine.status === "draining") return unreachable(leader, unit, onMachine);
+    const finding = findingOn(leader, unit, onMachine);
+    return finding.code === "unreachable" || isGlobalLoadedOn(view, unit, machine) ? finding : undefined;
+  }
+  const finding = worstFinding(judgeUnit(leader, record, [record]));
+  const isWaiting = finding.code === "unplaced" && finding.state === "pending";
+  return isWaiting && isUnplaceable(placer.refusals(unit)) ? undefined : finding;
 }
 
 /** Changes or restarts the units of the current step. */
@@ -373,74 +398,48 @@ async function beginStep(
     for (const unit of units.filter((one) => facts.conditionOf(one, machine)))
       await controllers.get(machine)?.link?.restart(unit);
   await inTurn(async () => {
-    let order: StepOrder;
+    let command: StepCommand;
     try {
-      order = await orderFor(leader, rollout, units, machine !== undefined);
+      command = await stepCommand(leader, rollout, units, machine !== undefined);
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
       if (rollout.phase === "updating")
-        return agree(leader, rollout, reversal(facts, rollout, describeError(error)));
+        return proposeAdvance(leader, rollout, reversal(facts, rollout, describeError(error)));
       const reason = `${rollout.reason}; ${units.join(", ")} could not be rolled back: ${describeError(error)}`;
-      return agree(leader, rollout, { position: rollout.position + 1, reason });
+      return proposeAdvance(leader, rollout, { position: rollout.position + 1, reason });
     }
-    await agree(leader, rollout, progress, order);
+    await proposeAdvance(leader, rollout, progress, command);
     const left = orphans(view);
     if (left.length > 0) resultOf(await propose(destroyCommand(view, left)));
   });
 }
 
-async function orderFor(
+async function stepCommand(
   leader: Leader,
   rollout: Rollout,
   units: readonly string[],
   isGlobal: boolean,
-): Promise<StepOrder> {
+): Promise<StepCommand> {
   const { view } = leader;
   if (isRestart(rollout)) {
     const names = units.filter((unit) => (view.state.units.get(unit)?.desired ?? "inactive") !== "inactive");
     return isGlobal || names.length === 0 ? undefined : restartCommand(view, names);
   }
   const given = units.flatMap((name) => {
-    const contents = targetOf(view, rollout, name);
-    return contents ? [{ name, text: contents.text, files: contents.files ?? [] }] : [];
+    const target = targetOf(view, rollout, name);
+    return target ? [{ name, text: target.text, files: target.files ?? [] }] : [];
   });
-  let order: StepOrder;
-  const how = { desired: undefined, replace: true, acceptsDataLoss: rollout.acceptsDataLoss };
+  let command: StepCommand;
+  const options = { desired: undefined, replace: true, acceptsDataLoss: rollout.acceptsDataLoss };
   if (given.length > 0)
-    await submitUnits(leader, given, how, async (submission) => {
-      const { onTrial: _, ...untried } = submission;
-      // A trial and `again` would concern all machines of a global unit at once.
-      order = isGlobal ? { ...untried, again: [] } : rollout.phase === "reverting" ? untried : submission;
+    await submitUnits(leader, given, options, async (submission) => {
+      const { onTrial: _, ...unverified } = submission;
+      // The verifier and `again` would affect all machines of a global unit at once.
+      if (isGlobal) command = { ...unverified, again: [] };
+      else command = rollout.phase === "reverting" ? unverified : submission;
       return [];
     });
-  return order;
-}
-
-/** Judges a unit as the verification of a revision does, but does not wait for a machine to take it. */
-export function conditionOf(context: Leader, unit: string, onMachine?: string): Condition {
-  const { view, placer } = context;
-  const { state } = view;
-  const record = state.units.get(unit);
-  if (record?.desired !== "launched") return undefined;
-  if (onMachine !== undefined) {
-    const machine = state.machines.get(onMachine);
-    if (!machine) return undefined;
-    if (machine.status === "draining") return unreachable(context, unit, onMachine);
-    const finding = findingOn(context, unit, onMachine);
-    return finding.code === "unreachable" || isGlobalLoadedOn(view, unit, machine) ? finding : undefined;
-  }
-  const finding = worstOf(judgeUnit(context, record, [record]));
-  // A global unit that no machine is eligible for holds nothing up.
-  if (!finding) return { ...statusWith("running"), why: "" };
-  const refusals = finding.code === "unplaced" && finding.state === "pending" ? placer.refusals(unit) : [];
-  const isUnplaceable = refusals.length > 0 && refusals.every(({ constraint }) => constraint !== "takeover");
-  return isUnplaceable ? undefined : finding;
-}
-
-declare module "../../core/leader/leader.ts" {
-  interface Leader {
-    readonly rollouts: Rollouts;
-  }
+  return command;
 }
 
 export const hooks: ControllerHooks = {

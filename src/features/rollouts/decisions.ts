@@ -1,4 +1,4 @@
-import type { Contents } from "../../core/cluster/state.ts";
+import type { Contents, UnitRecord } from "../../core/cluster/state.ts";
 import type { Situation } from "../../core/leader/decisions/situation.ts";
 import { statusOn } from "../../core/leader/decisions/status.ts";
 import type { DecisionHooks } from "../../core/schedule/hooks.ts";
@@ -6,20 +6,28 @@ import type { View } from "../../core/schedule/view.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { holdsMs, isFailure, type UnitStatus } from "../../core/unit/status.ts";
 import { isRestart, isSame, type Rollout, type RolloutProgress, type RolloutStep } from "./state.ts";
+import { isPart } from "../../core/unit/unit.ts";
 
-// What trials and rollouts share when they verify a start.
+/*
+ * The state machine of a rollout.
+ *
+ *   phase   updating --> completed
+ *              |-------> failed                  a rolling restart has failed, or no unit was changed
+ *              '-------> reverting --> failed    the changed units get their previous definitions back
+ *
+ *   stage   waiting --> draining --> verifying
+ *                          ^-------------'       once for each step of the phase
+ *
+ * waiting: the prerequisites are starting. draining: the units of the step are leaving DNS and the proxies.
+ * verifying: they have been changed or restarted, and must stay ready for `minHealthyMsOf`.
+ */
 
-/** How long the first instance with a new definition has to be ready, in milliseconds. */
-export const CANARY_MS = 5_000;
-
-/** A status, with the sentence that a failed verification records. */
+/** A status, with the reason that is recorded if it fails a verification. */
 export interface Finding extends UnitStatus {
   readonly why: string;
 }
 
-const isInProgress = ({ state }: UnitStatus): boolean => state === "pending" || state === "starting";
-
-/** Undefined: the unit is not meant to run, or no machine can take it. */
+/** Undefined if the unit is not meant to run, or if no machine can take it. */
 export type Condition = Finding | undefined;
 
 export interface RolloutFacts {
@@ -30,20 +38,20 @@ export interface RolloutFacts {
   isRerouting(): boolean;
 }
 
-/** The next advance of a rollout, which is due once the same decision has stood for `holdMs`. */
+/** The next transition of a rollout. It is applied once the decision has been the same for `holdMs`. */
 export interface Advance {
   readonly progress: Partial<RolloutProgress>;
   readonly holdMs: number;
-  /** Time counts already, but a verification has to end first. */
+  /** `holdMs` is already running, but the verifier has yet to accept a unit of the step. */
   readonly isBlocked?: boolean;
-  /** The machines that must still answer. */
+  /** The machines that must still be reachable when the transition is applied. */
   readonly verifiedOn?: readonly string[];
 }
 
 /** How long an instance keeps running after it has left DNS and the proxies. It outlasts the TTL of DNS answers. */
 export const DRAIN_MS = 1_200;
 
-/** Undefined: the rollout waits. */
+/** Returns undefined while the rollout has to wait. */
 export function decideRollout(facts: RolloutFacts, rollout: Rollout): Advance | undefined {
   const { phase, stage, steps, position } = rollout;
   const step = steps[position];
@@ -60,8 +68,8 @@ export function decideRollout(facts: RolloutFacts, rollout: Rollout): Advance | 
   if (step.isSkipped && stage === "verifying")
     return { progress: { position: position + 1, stage: "draining" }, holdMs: 0 };
   if (step.machine !== undefined) {
-    const silent = conditionsOf(facts, step).find((one) => one?.code === "unreachable");
-    if (silent) return decideUnreachable(facts, rollout, step.machine, silent.why);
+    const unreachable = conditionsOf(facts, step).find((one) => one?.code === "unreachable");
+    if (unreachable) return decideUnreachable(facts, rollout, step.machine, unreachable.why);
   }
   if (stage === "verifying") return decideVerification(facts, rollout, step);
   const isServing = pendingUnits(facts.view, rollout, step).some(
@@ -92,14 +100,15 @@ function decideVerification(facts: RolloutFacts, rollout: Rollout, step: Rollout
   const conditions = conditionsOf(facts, step);
   if (conditions.some((one) => one && (isInProgress(one) || one.code === "unreachable"))) return undefined;
   const present = step.units.filter((_, index) => conditions[index]);
-  // A failure that gets here does not stop the rollout. It must not have to last, because a unit may keep restarting.
+  // A failure at this point does not stop the rollout. No hold time applies to it, because the unit may keep restarting.
   const working = step.units.filter((_, index) => conditions[index] && !isFailure(conditions[index]));
   const isSkipped =
-    present.length === 0 && step.units.some((unit) => isLaunched(facts.view, unit) || !units.has(unit));
+    present.length === 0 &&
+    step.units.some((unit) => isLaunched(facts.view, unit) || !units.has(unit));
   const next = { position: rollout.position + 1, stage: "draining" } as const;
   return {
     progress: isSkipped ? { ...next, steps: withSkippedStep(rollout) } : next,
-    holdMs: Math.max(0, ...working.map((unit) => holdMsOf(facts, rollout, unit))),
+    holdMs: Math.max(0, ...working.map((unit) => minHealthyMsInStep(facts.view, rollout, unit))),
     isBlocked: present.some((unit) => units.get(unit)?.trial),
     verifiedOn: working.flatMap((unit) => step.machine ?? placements.get(unit)?.machine ?? []),
   };
@@ -114,6 +123,8 @@ function conclusion(facts: RolloutFacts, rollout: Rollout): Partial<RolloutProgr
   if (unverified === undefined) return { phase: "completed" };
   return reversal(facts, rollout, `no machine was available to verify ${unverified}`);
 }
+
+const isInProgress = ({ state }: UnitStatus): boolean => state === "pending" || state === "starting";
 
 const isLaunched = ({ state, catalog }: View, unit: string): boolean =>
   state.units.get(unit)?.desired === "launched" && !catalog.get(unit)?.isTemplate;
@@ -144,14 +155,14 @@ function failureOf(facts: RolloutFacts, rollout: Rollout): string | undefined {
   for (const step of reachedSteps(rollout).filter(({ wasDown }) => !wasDown))
     for (const unit of step.units) {
       const [record, condition] = [units.get(unit), facts.conditionOf(unit, step.machine)];
-      if (record?.undone && has(facts.view, unit, contentsOf(rollout, unit).from))
+      if (record?.undone && hasDefinition(facts.view, unit, changeOf(rollout, unit).from))
         return record.undone.reason;
       if (condition && isFailure(condition) && !record?.trial) return condition.why;
     }
   return undefined;
 }
 
-/** An instance that was down may fail for a reason of its own. That is not put to the test on the only one that serves. */
+/** The failure of an instance that was already down is normally ignored, but not before the last serving instance changes. */
 function failureBeforeLastServing(
   facts: RolloutFacts,
   rollout: Rollout,
@@ -171,14 +182,38 @@ function failureBeforeLastServing(
 const reachedSteps = ({ steps, position, stage }: Rollout): readonly RolloutStep[] =>
   steps.slice(0, position + Number(stage === "verifying"));
 
-/** The first unit that runs with a new definition is the canary. */
-function holdMsOf({ view }: RolloutFacts, rollout: Rollout, unit: string): number {
+const CANARY_MS = 5_000;
+
+/**
+ * How long a unit must stay ready before its start is accepted, in a rollout or on its own. A canary, the first of several to run
+ * a new definition, is watched for longer.
+ */
+const minHealthyMsOf = ({ catalog }: View, unit: string, isCanary: boolean): number =>
+  catalog.get(unit)?.flotilla.minHealthyMs ?? (isCanary ? CANARY_MS : holdsMs.ready);
+
+/** For a unit of the current step. The canary is the first step that was serving, which can be one machine of a global unit. */
+function minHealthyMsInStep(view: View, rollout: Rollout, unit: string): number {
   if (rollout.phase === "reverting") return holdsMs.ready;
   const canary = rollout.steps.findIndex(
     ({ units, wasDown, isSkipped }) => !wasDown && !isSkipped && units.some((name) => isLaunched(view, name)),
   );
-  const isCanary = !isRestart(rollout) && rollout.position === canary;
-  return view.catalog.get(unit)?.flotilla.minHealthyMs ?? (isCanary ? CANARY_MS : holdsMs.ready);
+  return minHealthyMsOf(view, unit, !isRestart(rollout) && rollout.position === canary);
+}
+
+/** For the units of one request. An instance is a canary until another instance has been accepted with the same definition. */
+export function minHealthyMsOfRequest(view: View, records: readonly UnitRecord[]): number {
+  const hashes = new Set(records.map(({ hash }) => hash));
+  const accepted = [...view.state.units.values()].filter(
+    ({ hash, desired, trial }) => hashes.has(hash) && desired === "launched" && trial === undefined,
+  );
+  const isCanary = (record: UnitRecord): boolean => {
+    const { template } = parseUnitName(record.name);
+    if (template === undefined || isPart(record.name)) return false;
+    return !accepted.some(
+      (other) => parseUnitName(other.name).template === template && isSame(other, record),
+    );
+  };
+  return Math.max(...records.map((record) => minHealthyMsOf(view, record.name, isCanary(record))));
 }
 
 /** The progress that stops a rollout and restores the units that it has changed. */
@@ -188,7 +223,7 @@ export function reversal(facts: RolloutFacts, rollout: Rollout, reason: string):
   // `scale` may have made instances from the new template.
   const added = [...view.state.units.values()]
     .filter(({ name, generation }) => generation > rollout.id && !rollout.units.includes(name))
-    .filter(({ name }) => has(view, name, contentsOf(rollout, name).to))
+    .filter(({ name }) => hasDefinition(view, name, changeOf(rollout, name).to))
     .map(({ name }) => ({ units: [name] }));
   // Units that are down come first, so that as many as possible serve.
   const isServing = (step: RolloutStep): boolean =>
@@ -199,7 +234,7 @@ export function reversal(facts: RolloutFacts, rollout: Rollout, reason: string):
 }
 
 /** The definitions between which a unit changes. An instance that is not part of the plan has those of its template. */
-function contentsOf(
+function changeOf(
   { changes, contents }: Rollout,
   unit: string,
 ): Readonly<Record<"from" | "to", Contents | undefined>> {
@@ -207,16 +242,16 @@ function contentsOf(
   return { from: contents[change?.from ?? -1], to: contents[change?.to ?? -1] };
 }
 
-function has({ state }: View, unit: string, contents: Contents | undefined): boolean {
+function hasDefinition({ state }: View, unit: string, definition: Contents | undefined): boolean {
   const record = state.units.get(unit);
-  return record && contents ? isSame(record, contents) : false;
+  return record && definition ? isSame(record, definition) : false;
 }
 
 /** The definition that a unit gets in its step. A unit that another command has changed or destroyed is left alone. */
 export function targetOf(view: View, rollout: Rollout, unit: string): Contents | undefined {
-  const { from, to } = contentsOf(rollout, unit);
-  if (rollout.phase === "reverting") return has(view, unit, to) ? from : undefined;
-  return (from ? has(view, unit, from) : !view.state.units.has(unit)) ? to : undefined;
+  const { from, to } = changeOf(rollout, unit);
+  if (rollout.phase === "reverting") return hasDefinition(view, unit, to) ? from : undefined;
+  return (from ? hasDefinition(view, unit, from) : !view.state.units.has(unit)) ? to : undefined;
 }
 
 /** The units of a step that are still to be restarted. */
@@ -233,9 +268,16 @@ export function isWithdrawn(facts: RolloutFacts, rollout: Rollout, unit: string,
     : facts.conditionOf(unit, step.machine)?.state !== "ready";
 }
 
+/** Whether a job has failed with a definition that is newer than the unit's. The previous release must still be able to fail over. */
+function isLaterFailure(now: Pick<Situation, "view" | "machines">, job: string, unit: string): boolean {
+  const { units, placements } = now.view.state;
+  const isOlder = (units.get(unit)?.revision?.at ?? 0) < (units.get(job)?.completedUntil ?? 0);
+  return isOlder && statusOn(now, job, placements.get(job)?.machine).state === "failed";
+}
+
 export const hooks: DecisionHooks = {
   isUnverified: ({ trial }) => trial !== undefined,
-  // During its rollout, a global unit keeps its former record on the machines whose turn has not come.
+  // During its rollout, a global unit keeps its previous record on the machines that have not been reached.
   recordOn: ({ units, heldBack }, unit, machine) => {
     const held = heldBack.get(unit);
     return held && held.generation === units.get(unit)?.generation && held.machines.includes(machine)
@@ -244,10 +286,3 @@ export const hooks: DecisionHooks = {
   },
   waivesAfter: (now, unit, awaited) => isLaterFailure(now, awaited, unit),
 };
-
-/** Whether a job has failed with a definition that is newer than the unit's. The previous release must still be able to fail over. */
-function isLaterFailure(now: Pick<Situation, "view" | "machines">, job: string, unit: string): boolean {
-  const { units, placements } = now.view.state;
-  const isOlder = (units.get(unit)?.revision?.at ?? 0) < (units.get(job)?.completedUntil ?? 0);
-  return isOlder && statusOn(now, job, placements.get(job)?.machine).state === "failed";
-}

@@ -29,32 +29,31 @@ import { FlotillaError } from "../../util/error.ts";
 import { isDerived } from "../datasets/options/data.ts";
 import { previousOf, type RolloutPlan, type RolloutStep, revisionNotFound, revisionsOf } from "./state.ts";
 
-/** A unit that gets former contents back. */
-export interface Rollback {
+interface Rollback {
   readonly name: string;
-  /** Left out: the contents that it ran with before the present ones. */
+  /** The revision number. By default, the previous revision. */
   readonly to?: number | undefined;
-  /** The unit whose revision it gets instead, as a template gets that of an instance. */
+  /** The unit that has this revision, if it is another one. A template gets the revision of an instance. */
   readonly of?: string | undefined;
 }
 
-/** Gives units former contents back, all or none. They keep their desired state. */
+/** Rolls units back atomically. Their desired states do not change. */
 export async function requestRollback(
   context: RequestContext,
   units: readonly Rollback[],
   key: string,
 ): Promise<void> {
   const { view } = context.leader;
-  // Sent again, the request would mean other contents: what was former is present now. It gets its first answer.
+  // A retry would select other revisions, because the previous ones are current by then. It gets the stored answer.
   const given = view.state.answers.has(key) ? [] : units.map((unit) => formerUnit(view, unit));
   await requestSubmission(context, given, { desired: undefined, replace: true }, key);
 }
 
 /**
- * The former contents of a unit, as they are submitted again. Only the leader has their secrets.
+ * The earlier definition, in the form of a submission. Only the leader can build it, because it includes secrets.
  * @throws FlotillaError `unit-not-found`, `revision-not-found`
  */
-export function formerUnit({ state }: View, { name, to, of = name }: Rollback): GivenUnit {
+function formerUnit({ state }: View, { name, to, of = name }: Rollback): GivenUnit {
   const record = state.units.get(of);
   if (!record) throw new FlotillaError("unit-not-found", `no such unit: ${of}`);
   const revisions = revisionsOf(state, record);
@@ -64,13 +63,13 @@ export function formerUnit({ state }: View, { name, to, of = name }: Rollback): 
   return { name, text, files };
 }
 
-export type RolloutRequest =
+type RolloutRequest =
   | { readonly units: readonly GivenUnit[]; readonly acceptDataLoss?: boolean | undefined }
   | { readonly rollback: readonly Rollback[] }
   | { readonly restart: readonly string[] };
 
-export interface BegunRollout {
-  /** Undefined: no unit differs. */
+interface BegunRollout {
+  /** Undefined if no unit differs. */
   readonly name: string | undefined;
   readonly units: readonly Submitted[];
 }
@@ -82,7 +81,7 @@ export async function requestRollout(
 ): Promise<BegunRollout> {
   const { view, propose, inTurn } = leader;
   const nameIn = (answer: Answer): string => resultOf(answer) as string;
-  // A repeated request would mean other revisions, because the rollout has already changed some units.
+  // A retry would select other revisions, because the rollout has already changed some units.
   const first = view.state.answers.get(key);
   if (first) return { name: nameIn(first), units: [] };
   if ("units" in request) expectSpace(0);
@@ -104,8 +103,8 @@ export async function requestRollout(
   });
 }
 
-export interface Release {
-  /** Undefined: no unit differs. */
+interface Release {
+  /** Undefined if no unit differs. */
   readonly command: Command | undefined;
   readonly bytes: number;
   readonly units: readonly Submitted[];
@@ -123,9 +122,9 @@ export async function planRelease(
   acceptsDataLoss: boolean,
 ): Promise<Release> {
   const { view } = leader;
-  const how = { desired: undefined, replace: true, acceptsDataLoss };
+  const options = { desired: undefined, replace: true, acceptsDataLoss };
   let submitted: readonly Unit[] = [];
-  await submitUnits(leader, given, how, async (_, units) => {
+  await submitUnits(leader, given, options, async (_, units) => {
     submitted = units;
     return [];
   });
@@ -151,7 +150,7 @@ export async function planRelease(
   };
   const wereGlobal = new Set(view.catalog.globals);
   const release = asIf(view, units, () => ({
-    command: units.length > 0 ? beginning(leader, units, plan, wereGlobal) : undefined,
+    command: units.length > 0 ? beginCommand(leader, units, plan, wereGlobal) : undefined,
     units: units.map(
       ({ name }): Submitted => ({
         name,
@@ -170,8 +169,8 @@ async function checkSize(command: CommandOf<"rollout-begin">, submitted: readonl
   const byName = new Map(submitted.map((unit) => [unit.name, unit]));
   await mapInTurns(command.steps, ({ units }) => {
     const names = units.flatMap((name) => [name, ...ownedBy(byName.get(name))]);
-    const contents = names.map((name) => [byName.get(name)?.text, byName.get(name)?.attachments]);
-    refuseOversized(bytesOf(contents), `the change of ${listBriefly(units)}`, SHRINK_HINT);
+    const definitions = names.map((name) => [byName.get(name)?.text, byName.get(name)?.attachments]);
+    refuseOversized(bytesOf(definitions), `the change of ${listBriefly(units)}`, SHRINK_HINT);
   });
   return bytes;
 }
@@ -181,10 +180,10 @@ function rollingRestartCommand(leader: Leader, names: readonly string[]): Comman
   const { view } = leader;
   restartCommand(view, names);
   const units = names.flatMap((name) => view.catalog.get(name) ?? []);
-  return beginning(leader, units, { changes: {}, contents: [] }, view.catalog.globals);
+  return beginCommand(leader, units, { changes: {}, contents: [] }, view.catalog.globals);
 }
 
-function beginning(
+function beginCommand(
   leader: Leader,
   units: readonly Unit[],
   plan: Pick<RolloutPlan, "changes" | "contents" | "acceptsDataLoss">,
@@ -245,32 +244,18 @@ function stepsOf(
   return all.every(({ wasDown }) => wasDown) ? all.map(({ wasDown: _, ...plain }) => plain) : all;
 }
 
-export const hooks: RequestHooks = {
-  amend: (command, { leader, options: { replace, desired } }, changed) => {
-    const onTrial = replace ? unitsOnTrial(leader, changed, desired) : [];
-    return onTrial.length > 0 ? { ...command, onTrial } : command;
-  },
-  division: {
-    // Verified units are rolled back together. That includes an unchanged one, as after a restart.
-    inseparable: ({ onTrial = [] }) => onTrial,
-    restrict: ({ onTrial = [], ...command }, isIncluded) =>
-      onTrial.some(isIncluded) ? { ...command, onTrial: onTrial.filter(isIncluded) } : command,
-  },
-};
-
 /**
- * The changed units that get their former contents back if they do not start: those that run, or are on trial already, and should
- * run on. There is no way back for a unit that becomes global or stops being global, nor for one that changes its volume or its
- * addresses, as its former parts are removed at once.
+ * The changed units that are running or already being verified, and are to keep running. A unit cannot be rolled back if it
+ * becomes or stops being global, or if its volume or addresses change, because its previous parts are removed at once.
  */
-function unitsOnTrial(
+function unitsToVerify(
   { view, controllers }: Leader,
   changed: readonly Unit[],
   desired: Desired | undefined,
 ): string[] {
   const runsOn = (name: string, machine: string): boolean =>
     isRunning({ active: controllers.get(machine)?.units?.of(name).active });
-  const isTried = ({ name, fleet, parts }: Unit): boolean => {
+  const canRollBack = ({ name, fleet, parts }: Unit): boolean => {
     const record = view.state.units.get(name);
     if (record?.desired !== "launched" || (desired ?? "launched") !== "launched") return false;
     const isGlobal = view.catalog.globals.has(name);
@@ -284,5 +269,18 @@ function unitsOnTrial(
     const placement = view.state.placements.get(name);
     return placement !== undefined && runsOn(name, placement.machine);
   };
-  return changed.filter(isTried).map(({ name }) => name);
+  return changed.filter(canRollBack).map(({ name }) => name);
 }
+
+export const hooks: RequestHooks = {
+  amend: (command, { leader, options: { replace, desired } }, changed) => {
+    const onTrial = replace ? unitsToVerify(leader, changed, desired) : [];
+    return onTrial.length > 0 ? { ...command, onTrial } : command;
+  },
+  division: {
+    // Verified units are rolled back together. That includes an unchanged one, as after a restart.
+    inseparable: ({ onTrial = [] }) => onTrial,
+    restrict: ({ onTrial = [], ...command }, isIncluded) =>
+      onTrial.some(isIncluded) ? { ...command, onTrial: onTrial.filter(isIncluded) } : command,
+  },
+};

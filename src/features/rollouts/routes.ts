@@ -98,84 +98,6 @@ export const rollbackAnswer = z.strictObject({
 export type RevisionView = Of<typeof revisionView>;
 export type RevisionsAnswer = Of<typeof revisionsAnswer>;
 
-export const revisionRoutes = [
-  route("GET /v1/units/:name/revisions", "read", {
-    summary: "List the revisions of a unit and their status",
-    query: revisionsQuery,
-    answer: revisionsAnswer,
-    handle: async ({ leading, path: { name }, query: { text }, isAnybody }) => {
-      const { state } = leading.leader.view;
-      const record = state.units.get(name);
-      if (!record) throw new FlotillaError("unit-not-found", `no such unit: ${name}`);
-      const revisions = revisionsOf(state, record);
-      const textOf = isAnybody ? publicText : wholeText;
-      return {
-        ...revisionOf(leading),
-        unit: name,
-        previous: previousOf(revisions)?.number ?? null,
-        revisions: revisions.map((one) => ({
-          ...viewRevision(one, record),
-          ...(text ? textOf(one, revisions) : {}),
-        })),
-      };
-    },
-  }),
-  route("POST /v1/rollback", "operate", {
-    summary: "Roll units back to earlier revisions, atomically",
-    body: rollbackRequest,
-    answer: rollbackAnswer,
-    handle: async ({ leading, body: { units }, key }) => {
-      await requestRollback(leading.requests, units, key);
-      const { state } = leading.leader.view;
-      const numbers = units.flatMap(({ name }) => {
-        const record = state.units.get(name);
-        return record ? { name, number: presentRevision(state, record).number } : [];
-      });
-      return { ...revisionOf(leading), units: numbers };
-    },
-  }),
-];
-
-function viewRevision(
-  { number, at, contents, isPresent, notKept }: KnownRevision,
-  { trial }: UnitRecord,
-): RevisionView {
-  return {
-    number,
-    since: at === null ? null : new Date(at).toISOString(),
-    hash: contents.hash,
-    status: isPresent ? (trial ? "trial" : "current") : notKept === undefined ? "former" : "not-kept",
-    reason: notKept ?? null,
-  };
-}
-
-/**
- * The contents without secrets. A file that is secret in one revision is hidden in all of them: it may have become one because
- * nobody should read it. Which revisions have the same secret is said, because a difference would hide it otherwise.
- */
-function wholeText(
-  { contents: { text, files } }: KnownRevision,
-  revisions: readonly KnownRevision[],
-): Pick<RevisionView, "text" | "files"> {
-  const isSame = (one: Attachment) => (other: Attachment) =>
-    one.kind === other.kind && one.name === other.name;
-  const view = (file: Attachment): NonNullable<RevisionView["files"]>[number] => {
-    const all = revisions.map(({ number, contents }) => ({
-      number,
-      file: contents.files?.find(isSame(file)),
-    }));
-    if (!all.some((one) => one.file?.isSecret)) return file;
-    const { text: secret, ...shown } = file;
-    return { ...shown, isSecret: true, sameAs: all.find((one) => one.file?.text === secret)?.number };
-  };
-  return { text, ...(files ? { files: files.map(view) } : {}) };
-}
-
-/** For callers that may not see secrets. */
-const publicText = ({ contents }: KnownRevision): Pick<RevisionView, "text"> => ({
-  text: hideValues(contents.text),
-});
-
 const rolloutRequest = z.union([
   z.strictObject({ units: submitRequest.shape.units, acceptDataLoss }),
   z.strictObject({ rollback: rollbackRequest.shape.units }),
@@ -214,10 +136,44 @@ const rolloutAnswer = submitAnswer.extend({
   rollout: rolloutView.nullable().describe("null if no unit differs"),
 });
 
-export type RolloutRequest = z.input<typeof rolloutRequest>;
 export type RolloutView = Of<typeof rolloutView>;
 
-export const rolloutRoutes = [
+const routes = [
+  route("GET /v1/units/:name/revisions", "read", {
+    summary: "List the revisions of a unit and their status",
+    query: revisionsQuery,
+    answer: revisionsAnswer,
+    handle: async ({ leading, path: { name }, query: { text }, isAnybody }) => {
+      const { state } = leading.leader.view;
+      const record = state.units.get(name);
+      if (!record) throw new FlotillaError("unit-not-found", `no such unit: ${name}`);
+      const revisions = revisionsOf(state, record);
+      const textOf = isAnybody ? publicText : wholeText;
+      return {
+        ...revisionOf(leading),
+        unit: name,
+        previous: previousOf(revisions)?.number ?? null,
+        revisions: revisions.map((one) => ({
+          ...viewRevision(one, record),
+          ...(text ? textOf(one, revisions) : {}),
+        })),
+      };
+    },
+  }),
+  route("POST /v1/rollback", "operate", {
+    summary: "Roll units back to earlier revisions, atomically",
+    body: rollbackRequest,
+    answer: rollbackAnswer,
+    handle: async ({ leading, body: { units }, key }) => {
+      await requestRollback(leading.requests, units, key);
+      const { state } = leading.leader.view;
+      const numbers = units.flatMap(({ name }) => {
+        const record = state.units.get(name);
+        return record ? { name, number: presentRevision(state, record).number } : [];
+      });
+      return { ...revisionOf(leading), units: numbers };
+    },
+  }),
   route("GET /v1/rollouts", "read", {
     summary: "List the current and the most recent rollouts",
     answer: rolloutsAnswer,
@@ -231,12 +187,12 @@ export const rolloutRoutes = [
     body: rolloutRequest,
     answer: rolloutAnswer,
     handle: async ({ leading, body, key }) => {
-      const complaints = "units" in body ? verifyGiven(leading.leader, body.units) : [];
+      const warnings = "units" in body ? verifyGiven(leading.leader, body.units) : [];
       const { name, units } = await requestRollout(leading.requests, body, key);
       const rollout = leading.leader.view.state.rollouts.get(name ?? "");
       return {
         ...revisionOf(leading),
-        units: withFileWarnings(units, await complaints),
+        units: withFileWarnings(units, await warnings),
         rollout: rollout ? viewRollout(leading, rollout) : null,
       };
     },
@@ -249,15 +205,57 @@ export const rolloutRoutes = [
   }),
 ];
 
+function viewRevision(
+  { number, at, contents, isPresent, notKept }: KnownRevision,
+  { trial }: UnitRecord,
+): RevisionView {
+  return {
+    number,
+    since: at === null ? null : new Date(at).toISOString(),
+    hash: contents.hash,
+    status: isPresent ? (trial ? "trial" : "current") : notKept === undefined ? "former" : "not-kept",
+    reason: notKept ?? null,
+  };
+}
+
+/**
+ * The definition without the values of secrets. A file that is secret in one revision is hidden in all of them, because it
+ * may have been made secret after the fact. `sameAs` lets a diff show that a secret has changed.
+ */
+function wholeText(
+  { contents: { text, files } }: KnownRevision,
+  revisions: readonly KnownRevision[],
+): Pick<RevisionView, "text" | "files"> {
+  const isSameFile = (one: Attachment) => (other: Attachment) =>
+    one.kind === other.kind && one.name === other.name;
+  const view = (file: Attachment): NonNullable<RevisionView["files"]>[number] => {
+    const all = revisions.map(({ number, contents }) => ({
+      number,
+      file: contents.files?.find(isSameFile(file)),
+    }));
+    if (!all.some((one) => one.file?.isSecret)) return file;
+    const { text: secret, ...shown } = file;
+    return { ...shown, isSecret: true, sameAs: all.find((one) => one.file?.text === secret)?.number };
+  };
+  return { text, ...(files ? { files: files.map(view) } : {}) };
+}
+
+/** For callers that may not see secrets. */
+const publicText = ({ contents }: KnownRevision): Pick<RevisionView, "text"> => ({
+  text: hideValues(contents.text),
+});
+
 function viewRollout(leading: Leading, rollout: Rollout): RolloutView {
   const { name, id, phase, reason, units, position, stage } = rollout;
   const records = leading.leader.view.state.units;
   const isWaiting = isUnderWay(rollout) && stage === "waiting";
   const current = isUnderWay(rollout) && stage !== "waiting" ? stage : "pending";
-  const endOf = (step: RolloutStep): "done" | "rolled-back" =>
-    reason === null && step.wasDown && step.units.some((unit) => records.get(unit)?.undone)
-      ? "rolled-back"
-      : "done";
+  const statusOf = (step: RolloutStep, index: number): RolloutView["steps"][number]["status"] => {
+    if (index >= position) return index === position ? current : "pending";
+    if (step.isSkipped) return "skipped";
+    const isUndone = reason === null && step.wasDown && step.units.some((unit) => records.get(unit)?.undone);
+    return isUndone ? "rolled-back" : "done";
+  };
   return {
     ...{ name, id, reason, units, status: phase },
     kind: isRestart(rollout) ? "restart" : "release",
@@ -265,25 +263,16 @@ function viewRollout(leading: Leading, rollout: Rollout): RolloutView {
     steps: rollout.steps.map((step, index) => ({
       units: step.units,
       machine: step.machine === undefined ? null : machineRefOf(leading, step.machine),
-      status:
-        index < position
-          ? step.isSkipped
-            ? "skipped"
-            : endOf(step)
-          : index === position
-            ? current
-            : "pending",
+      status: statusOf(step, index),
     })),
     waitsFor: isWaiting ? rollout.prerequisites.map(({ unit }) => unit) : [],
   };
 }
-
-const routes = [...revisionRoutes, ...rolloutRoutes];
-
-export const hooks: RouteHooks = { routes };
 
 declare module "../../api/hooks.ts" {
   interface RouteLists {
     readonly rollouts: typeof routes;
   }
 }
+
+export const hooks: RouteHooks = { routes };

@@ -17,128 +17,35 @@ import { supports } from "../../core/format.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { hasPrimaryHook } from "../replica-sets/options.ts";
 
+// The names of stored fields, commands and events are part of the storage format. In them, `contents` means a unit's definition,
+// and `trial` its verification.
 declare module "../../core/cluster/state.ts" {
   interface ClusterState {
-    /** By name. */
+    /** The earlier revisions of each unit. */
+    readonly formerRevisions: Map<string, readonly FormerRevision[]>;
+    /** The definitions of those revisions, by `keyOf`. */
+    readonly formerContents: Map<string, SharedDefinition>;
+    /** The total length of `formerContents`. */
+    formerCharacters: number;
+    /** The current or last rollout of each name. */
     readonly rollouts: Map<string, Rollout>;
     /** By global unit, during its rollout. */
     readonly heldBack: Map<string, HeldBack>;
   }
-}
-
-/** The units that change together: one group, or a global unit on one machine. */
-export interface RolloutStep {
-  readonly units: readonly string[];
-  readonly machine?: string;
-  /** The units were down before the rollout, so their failure says nothing about the new revision. */
-  readonly wasDown?: true;
-  /** No machine was available to verify the units. Only the leader reads this; members of any format store it unread. */
-  readonly isSkipped?: true;
-}
-
-export interface RolloutProgress {
-  readonly phase: "updating" | "reverting" | "completed" | "failed";
-  /** Why the rollout was reverted or has failed. */
-  readonly reason: string | null;
-  /** The steps of the current phase. */
-  readonly steps: readonly RolloutStep[];
-  readonly position: number;
-  /** `waiting`: for the prerequisites. `draining`: the step's units are leaving DNS and the proxies. */
-  readonly stage: "waiting" | "draining" | "verifying";
-}
-
-export interface RolloutPlan {
-  /** The template, or else the first unit. */
-  readonly name: string;
-  /** The units that have to be active or completed first, with their definitions when the rollout began. */
-  readonly prerequisites: readonly { readonly unit: string; readonly hash: string }[];
-  readonly units: readonly string[];
-  /** Indexes into `contents`, by unit. A rolling restart has no changes. */
-  readonly changes: Readonly<Record<string, { readonly from?: number; readonly to: number }>>;
-  /** Emptied when the rollout ends, because they include secrets. */
-  readonly contents: readonly Contents[];
-  readonly acceptsDataLoss?: true;
-}
-
-/** A change that the members apply to one step at a time. The last rollout of each name is kept. */
-export interface Rollout extends RolloutPlan, RolloutProgress {
-  /** The generation in which it began. */
-  readonly id: number;
-  readonly startedAt: number;
-  /** Counts its advances. */
-  readonly serial: number;
-}
-
-/** The machines that keep another record of a global unit until their turn, while the unit has this generation. */
-export interface HeldBack {
-  readonly generation: number;
-  readonly machines: readonly string[];
-  readonly record: UnitRecord;
-}
-
-export const isUnderWay = ({ phase }: Pick<RolloutProgress, "phase">): boolean =>
-  phase === "updating" || phase === "reverting";
-
-export const isRestart = ({ changes }: RolloutPlan): boolean => Object.keys(changes).length === 0;
-
-declare module "../../core/cluster/state.ts" {
-  interface ClusterState {
-    /** The contents of these revisions, each once, by a key of their own. */
-    readonly formerContents: Map<string, SharedContents>;
-    /** The length of all `formerContents`. */
-    formerCharacters: number;
-  }
-}
-
-/** Former contents of units. Equal ones are stored once, whichever units had them. */
-export interface SharedContents extends Contents {
-  /** How many revisions have them. */
-  readonly uses: number;
-}
-
-/** Of all former contents together, in characters. They are in each snapshot, which is written in one go. */
-export const FORMER_CHARACTERS_MAX = 4_000_000;
-
-export const isSame = (one: Contents, other: Contents): boolean =>
-  one.text === other.text && JSON.stringify(one.files ?? []) === JSON.stringify(other.files ?? []);
-
-/** The key of contents. It includes secrets, so nothing shows it. */
-const keyOf = ({ text, files = [] }: Pick<Contents, "text" | "files">): string =>
-  createHash("sha256")
-    .update(JSON.stringify([text, files]))
-    .digest("base64url");
-
-const lengthOf = ({ text, files = [] }: Contents): number =>
-  files.reduce((length, file) => length + file.text.length, text.length);
-
-/** Stores the contents for one more revision, and returns their key. */
-export function share(state: ClusterState, { text, hash, files }: Contents): string {
-  const contents = { text, hash, ...(files === undefined ? {} : { files }) };
-  const key = keyOf(contents);
-  const known = state.formerContents.get(key);
-  if (!known) state.formerCharacters += lengthOf(contents);
-  state.formerContents.set(key, known ? { ...known, uses: known.uses + 1 } : { ...contents, uses: 1 });
-  return key;
-}
-
-/** One revision has these contents no more. */
-export function unshare(state: ClusterState, key: string): void {
-  const known = state.formerContents.get(key);
-  if (known && known.uses > 1) state.formerContents.set(key, { ...known, uses: known.uses - 1 });
-  else if (known) {
-    state.formerContents.delete(key);
-    state.formerCharacters -= lengthOf(known);
-  }
-}
-
-declare module "../../core/cluster/state.ts" {
-  interface ClusterState {
-    /** What each unit ran with before its present contents, bounded. */
-    readonly formerRevisions: Map<string, readonly FormerRevision[]>;
-  }
   interface UnitRecord {
-    /** Present once somebody asked for the unit to run with these contents. */
+    /** Present once the unit has been asked to run with this definition. */
     readonly revision?: Revision;
+    /** Present until this definition is accepted or rolled back. */
+    readonly trial?: Verification;
+    /** The last rollback. Present until the next request for the unit. */
+    readonly undone?: Undone;
+  }
+}
+
+declare module "../../core/cluster/units.ts" {
+  interface Submit {
+    /** The running units whose new definitions are to be verified. */
+    readonly onTrial?: readonly string[];
   }
 }
 
@@ -148,25 +55,70 @@ declare module "../../core/cluster/hooks.ts" {
   }
 }
 
-/** How many contents of one unit are remembered, with the present ones. */
-export const REVISIONS_MAX = 10;
-/** Older members apply the same entries without revisions. */
-const FORMAT = 6;
+// Revisions
 
-/** Contents that a unit was asked to run with. */
-export interface Revision {
-  /** Counts from 1. Contents that come back get a new number. */
+/** The maximum number of revisions of one unit, including the current one. */
+const REVISIONS_MAX = 10;
+/** In earlier formats, the same log entries record no revisions. */
+const REVISIONS_FORMAT = 6;
+
+/** A definition that a unit was asked to run with. */
+interface Revision {
+  /** Counts from 1. A definition that is submitted again gets a new number. */
   readonly number: number;
-  /** When they came, in milliseconds since the epoch; null: the unit was not started with them yet, or that is not recorded. */
+  /**
+   * When it became current, in milliseconds since the epoch. Null if it has not been started, or if the time was not
+   * recorded.
+   */
   readonly at: number | null;
 }
 
-/** A revision that the unit does not have any more. */
-export interface FormerRevision extends Revision {
-  /** The key of its contents: see `SharedContents`. */
+interface FormerRevision extends Revision {
+  /** The key of its definition in `formerContents`. */
   readonly contents: string;
-  /** Why the unit did not stay with them; absent: they ran. */
+  /** Why it was rolled back or replaced before it was accepted. */
   readonly notKept?: string;
+}
+
+/** An earlier definition. Equal definitions are stored once, even if they belong to different units. */
+interface SharedDefinition extends Contents {
+  /** The number of revisions that refer to it. */
+  readonly uses: number;
+}
+
+/** The limit for all earlier definitions together. They are part of every snapshot, which is written in one piece. */
+export const FORMER_CHARACTERS_MAX = 4_000_000;
+
+export const isSame = (one: Contents, other: Contents): boolean =>
+  one.text === other.text && JSON.stringify(one.files ?? []) === JSON.stringify(other.files ?? []);
+
+/** The key depends on secrets, so it is never shown. */
+const keyOf = ({ text, files = [] }: Pick<Contents, "text" | "files">): string =>
+  createHash("sha256")
+    .update(JSON.stringify([text, files]))
+    .digest("base64url");
+
+const lengthOf = ({ text, files = [] }: Contents): number =>
+  files.reduce((length, file) => length + file.text.length, text.length);
+
+/** Adds a reference to a definition, and returns its key. */
+function share(state: ClusterState, { text, hash, files }: Contents): string {
+  const contents = { text, hash, ...(files === undefined ? {} : { files }) };
+  const key = keyOf(contents);
+  const known = state.formerContents.get(key);
+  if (!known) state.formerCharacters += lengthOf(contents);
+  state.formerContents.set(key, known ? { ...known, uses: known.uses + 1 } : { ...contents, uses: 1 });
+  return key;
+}
+
+/** Removes a reference to a definition. */
+function unshare(state: ClusterState, key: string): void {
+  const known = state.formerContents.get(key);
+  if (known && known.uses > 1) state.formerContents.set(key, { ...known, uses: known.uses - 1 });
+  else if (known) {
+    state.formerContents.delete(key);
+    state.formerCharacters -= lengthOf(known);
+  }
 }
 
 type Known = Pick<UnitRecord, "name" | "revision" | "desired">;
@@ -175,73 +127,74 @@ type RevisionField = Pick<UnitRecord, "revision">;
 const formerOf = (state: ClusterState, unit: string): readonly FormerRevision[] =>
   state.formerRevisions.get(unit) ?? [];
 
-const contentsOf = (state: ClusterState, { contents }: FormerRevision): Contents =>
+const definitionOf = (state: ClusterState, { contents }: FormerRevision): Contents =>
   state.formerContents.get(contents) as Contents;
 
 const nextNumber = (state: ClusterState, unit: string, present?: Revision): number =>
   1 + Math.max(present?.number ?? 0, ...formerOf(state, unit).map(({ number }) => number));
 
-/** The revision of a unit's present contents; undefined: nobody asked for it to run with them. */
+/** The current revision, or undefined if the unit has not been asked to run with it. */
 function startedRevision(state: ClusterState, { name, revision, desired }: Known): Revision | undefined {
   if (revision || desired !== "launched") return revision;
   return { number: nextNumber(state, name), at: null };
 }
 
-/** For a unit that keeps its contents, and gets this desired state. */
-export function sameRevision({ state, at }: ApplyContext, known: Known, desired: Desired): RevisionField {
-  if (state.format < FORMAT) return {};
+/** The revision of a unit whose definition does not change. */
+function sameRevision({ state, at }: ApplyContext, known: Known, desired: Desired): RevisionField {
+  if (state.format < REVISIONS_FORMAT) return {};
   const present = startedRevision(state, known);
   if (present) return { revision: present };
   return desired === "launched" ? { revision: { number: nextNumber(state, known.name), at } } : {};
 }
 
-/** For a unit that gets these contents. */
-export function newRevision(
+/** The revision of a unit that gets the definition `next`. */
+function newRevision(
   { state, at }: ApplyContext,
   known: UnitRecord | undefined,
   next: Contents & Pick<UnitRecord, "desired">,
 ): RevisionField {
-  if (state.format < FORMAT) return {};
-  // Nobody knows yet whether a unit on trial would have run.
+  if (state.format < REVISIONS_FORMAT) return {};
   const notKept = known?.trial && (earlierTexts(state).superseded ?? "replaced before it was verified");
-  const { number, back } = known ? exchange(state, known, next, notKept) : { number: 1, back: undefined };
-  return back || next.desired === "launched" ? { revision: { number, at } } : {};
+  const { number, restored } = known
+    ? switchRevision(state, known, next, notKept)
+    : { number: 1, restored: undefined };
+  return restored || next.desired === "launched" ? { revision: { number, at } } : {};
 }
 
-/** For a unit that goes back to the contents from before its trial, for this reason. */
-export function formerRevision(
+/** The revision of a unit that is rolled back to `former`. It gets its old number again. */
+function formerRevision(
   { state }: ApplyContext,
   known: UnitRecord,
   former: Contents,
   reason: string,
 ): RevisionField {
-  const { back } = state.format < FORMAT ? {} : exchange(state, known, former, reason);
-  return back ? { revision: { number: back.number, at: back.at } } : {};
+  const { restored } = state.format < REVISIONS_FORMAT ? {} : switchRevision(state, known, former, reason);
+  return restored ? { revision: { number: restored.number, at: restored.at } } : {};
 }
 
-/** Keeps the present contents of a unit, if it was started with them. The next ones may be among the former: `back`. */
-function exchange(
+/** Archives the current revision, if it was started. `restored` is the earlier revision with the definition `next`, if any. */
+function switchRevision(
   state: ClusterState,
   known: UnitRecord,
   next: Contents,
   notKept: string | undefined,
-): { readonly number: number; readonly back: FormerRevision | undefined } {
+): { readonly number: number; readonly restored: FormerRevision | undefined } {
   const present = startedRevision(state, known);
   const number = nextNumber(state, known.name, present);
-  const back = takeBack(state, known.name, next);
-  if (present) keep(state, known, { ...present, ...(notKept === undefined ? {} : { notKept }) });
-  return { number, back };
+  const restored = removeMatching(state, known.name, next);
+  if (present) archive(state, known, { ...present, ...(notKept === undefined ? {} : { notKept }) });
+  return { number, restored };
 }
 
-/** A destroyed unit leaves nothing behind, least of all its secrets. */
-export function forgetRevisions(state: ClusterState, unit: string): void {
+/** Earlier revisions can contain secrets, which must not outlive the unit. */
+function forgetRevisions(state: ClusterState, unit: string): void {
   for (const { contents } of formerOf(state, unit)) unshare(state, contents);
   state.formerRevisions.delete(unit);
 }
 
-/** Removes the revision with these contents from the former ones, as the unit has them again. */
-function takeBack(state: ClusterState, unit: string, contents: Contents): FormerRevision | undefined {
-  const found = formerOf(state, unit).find((one) => isSame(contentsOf(state, one), contents));
+/** Removes and returns the earlier revision with this definition, which is becoming current again. */
+function removeMatching(state: ClusterState, unit: string, contents: Contents): FormerRevision | undefined {
+  const found = formerOf(state, unit).find((one) => isSame(definitionOf(state, one), contents));
   if (found) drop(state, unit, found);
   return found;
 }
@@ -254,10 +207,10 @@ function drop(state: ClusterState, unit: string, revision: FormerRevision): void
 }
 
 /**
- * Keeps the present contents of a unit as a former revision. What did not stay makes room first. When all units together have too
- * much, those whose contents have not changed for the longest lose their oldest ones.
+ * Adds the current definition to the earlier revisions. If the unit has too many, one that was never accepted is dropped
+ * first. If all units together exceed the size limit, the least recently changed ones lose their oldest revisions.
  */
-function keep(state: ClusterState, known: UnitRecord, revision: Omit<FormerRevision, "contents">): void {
+function archive(state: ClusterState, known: UnitRecord, revision: Omit<FormerRevision, "contents">): void {
   const { formerRevisions } = state;
   const before = formerOf(state, known.name);
   const kept = [...before, { ...revision, contents: share(state, known) }];
@@ -272,33 +225,33 @@ function keep(state: ClusterState, known: UnitRecord, revision: Omit<FormerRevis
   }
 }
 
-/** A revision with its contents. */
+/** A revision with its definition. */
 export interface KnownRevision extends Revision {
   readonly contents: Contents;
   readonly isPresent: boolean;
   readonly notKept?: string;
 }
 
-/** All revisions of a unit, oldest first, with the present one. */
+/** All revisions of a unit, oldest first, including the current one. */
 export function revisionsOf(state: ClusterState, record: UnitRecord): KnownRevision[] {
   const former = formerOf(state, record.name).map((one) => ({
     ...one,
-    contents: contentsOf(state, one),
+    contents: definitionOf(state, one),
     isPresent: false,
   }));
   const present = { ...presentRevision(state, record), contents: record, isPresent: true };
   return [...former, present].sort((a, b) => a.number - b.number);
 }
 
-/** The revision of a unit's present contents. It has one also before the unit is started with them. */
+/** The current revision. If it has not been started, this is the number that it will get. */
 export const presentRevision = (state: ClusterState, record: UnitRecord): Revision =>
   startedRevision(state, record) ?? { number: nextNumber(state, record.name), at: null };
 
-/** The contents that the unit ran with before the present ones. */
+/** The last accepted revision before the current one. */
 export const previousOf = (revisions: readonly KnownRevision[]): KnownRevision | undefined =>
   revisions.findLast(({ isPresent, notKept }) => !isPresent && notKept === undefined);
 
-/** The error about a revision that a unit does not have; without one, about a unit that had no other contents. */
+/** Without `revision`, the error says that the unit has no earlier revision. */
 export const revisionNotFound = (
   unit: string,
   revision: number | undefined,
@@ -312,78 +265,60 @@ export const revisionNotFound = (
     { at: unit, hint: `list the revisions with flotillactl history ${unit} --contents` },
   );
 
-declare module "../../core/cluster/state.ts" {
-  interface UnitRecord {
-    /** Present until it is known whether the unit runs with these contents. */
-    readonly trial?: Verification;
-    /** New contents that were taken back. Present until somebody asks for the unit again. */
-    readonly undone?: Undone;
-  }
-}
+// Verification
 
-declare module "../../core/cluster/units.ts" {
-  interface Submit {
-    /** Units that run now. They go back to their old contents if they do not start with the new ones. */
-    readonly onTrial?: readonly string[];
-  }
-}
-
-/** What a unit ran with before it got other contents, until the new ones are seen to run. */
-export interface Verification {
-  /** The generation of the request that brought them. The units of one request pass or go back together. */
+/** A new definition that has not been accepted yet. */
+interface Verification {
+  /** The generation of the request. The units of one request are accepted or rolled back together. */
   readonly since: number;
   readonly former: Contents;
-  /** Of an instance of a replica set: the generations of its placement before the trial, and for the new contents. */
+  /** For an instance of a replica set, the generations of its placement before and after the change. */
   readonly starts?: { readonly former: number; readonly tried: number };
 }
 
-/** New contents that did not start and were taken back, with the reason. */
-export interface Undone {
+/** A definition that failed and was rolled back. */
+interface Undone {
   readonly hash: string;
   readonly reason: string;
 }
 
-export const verificationCommands = {
-  "end-trial": decision(endTrial),
-};
-
 /** Gives the submitted units their revisions, and begins the verification of those that run. */
-export function submitRevisions(ctx: ApplyContext, { onTrial = [] }: Submit): UnitSubmission {
+function submitRevisions(ctx: ApplyContext, { onTrial = [] }: Submit): UnitSubmission {
   const since = ctx.state.generation + 1;
   const starts = new Map(onTrial.map((name) => [name, verifiedStart(ctx.state, name)]));
   return {
     fieldsOf: ({ record, known, isNew }) => {
       const { name, desired } = record;
       if (known && !isNew) {
-        const { trial } = askedFor(known, desired);
+        const { trial } = afterRequest(known, desired);
         return { ...(trial && { trial }), ...sameRevision(ctx, known, desired) };
       }
       const trial =
-        known && desired === "launched" && onTrial.includes(name) && trialOf(known, record, since);
+        known && desired === "launched" && onTrial.includes(name) && verificationOf(known, record, since);
       return { ...(trial && { trial }), ...newRevision(ctx, known, record) };
     },
     finish: () => {
-      for (const [name, generation] of starts) noteTriedStart(ctx, name, generation);
+      for (const [name, generation] of starts) recordUnverifiedStart(ctx, name, generation);
     },
   };
 }
 
-/** If the unit is on trial already, the new contents are tried against the last ones that are known to have run. */
-function trialOf(known: UnitRecord, given: Contents, since: number): Verification | undefined {
+/** If a verification is already in progress, the rollback target remains the last accepted definition. */
+function verificationOf(known: UnitRecord, given: Contents, since: number): Verification | undefined {
   const { text, hash, files } = known;
   const former = known.trial?.former ?? { text, hash, ...(files === undefined ? {} : { files }) };
   return isSame(former, given) ? undefined : { since, former };
 }
 
-/** The generation in which a placed unit was to run its verified contents; undefined if another start is due. */
+/** The generation of the start with the accepted definition, or undefined if another start is due. */
 function verifiedStart({ units, placements }: ClusterState, unit: string): number | undefined {
   const [trial, generation] = [units.get(unit)?.trial, placements.get(unit)?.generation];
   if (!trial) return generation;
   return trial.starts?.tried === generation ? trial.starts?.former : undefined;
 }
 
-/** Records in the trial of an instance that only the new contents have ended its start of generation `former`. */
-function noteTriedStart({ state }: ApplyContext, unit: string, former: number | undefined): void {
+/** Records that the change of definition is the only reason to end an instance's start of generation `former`. */
+function recordUnverifiedStart({ state }: ApplyContext, unit: string, former: number | undefined): void {
   const [record, tried] = [state.units.get(unit), state.placements.get(unit)?.generation];
   if (!record?.trial || former === undefined || tried === undefined || tried === former) return;
   if (supports(state, "kept-starts") && hasPrimaryHook(record.text))
@@ -391,30 +326,30 @@ function noteTriedStart({ state }: ApplyContext, unit: string, former: number | 
 }
 
 /**
- * The instances of a replica set restart in turn, so at a rollback most of them still run the former contents, and may go on.
- * Any other new generation, such as that of an election, demands a real restart.
+ * The instances of a replica set restart one at a time, so at a rollback most of them still run the previous definition and
+ * can continue. Any other new generation, such as that of an election, requires a restart.
  */
 function keepStart({ placements }: ClusterState, unit: string, keptStart: number | undefined): void {
   const placement = placements.get(unit);
   if (placement && keptStart !== undefined) placements.set(unit, { ...placement, keptStart });
 }
 
-/** Only a unit that is to run has a trial to pass. Who asks for it again need not hear of the last failed one. */
-export function askedFor({ trial, undone, ...record }: UnitRecord, desired: Desired): UnitRecord {
+/** A request clears the last rollback, and ends the verification unless the unit is to keep running. */
+function afterRequest({ trial, undone, ...record }: UnitRecord, desired: Desired): UnitRecord {
   return trial !== undefined && desired === "launched" ? { ...record, trial } : record;
 }
 
-interface EndTrial {
-  /** Each in the generation of its record. */
+interface EndVerification {
+  /** The units, each with the generation on which the decision is based. */
   readonly units: Held["units"];
   readonly goesBack: boolean;
   readonly reason: string;
-  /** Placed units, of these or tied to them, that get a new start. */
+  /** The placed units to restart, including those that depend on the units that are rolled back. */
   readonly again: readonly string[];
 }
 
-/** The new contents stay, or all of these units go back to their former ones, with another start in place. */
-function endTrial(ctx: ApplyContext, { units, goesBack, reason, again }: EndTrial): Answer {
+/** Accepts the new definitions, or rolls all the units back and restarts them on their machines. */
+function endVerification(ctx: ApplyContext, { units, goesBack, reason, again }: EndVerification): Answer {
   const { state, changes, tell } = ctx;
   const needsVerification = ({ unit, generation }: (typeof units)[number]) => {
     const record = state.units.get(unit);
@@ -438,8 +373,8 @@ function endTrial(ctx: ApplyContext, { units, goesBack, reason, again }: EndTria
   return done();
 }
 
-/** Gives a unit its former contents back, and records why the present ones were not kept. */
-export function revertUnit(ctx: ApplyContext, record: UnitRecord, contents: Contents, reason: string): void {
+/** Restores an earlier definition, and records why the current one was not kept. */
+function revertUnit(ctx: ApplyContext, record: UnitRecord, contents: Contents, reason: string): void {
   const { state } = ctx;
   const { name, desired, hasDataDelay } = record;
   forgetFailures(ctx, name);
@@ -463,10 +398,65 @@ export function revertUnit(ctx: ApplyContext, record: UnitRecord, contents: Cont
   ctx.tell({ kind: "went-back", unit: name, reason });
 }
 
-export const rolloutCommands = {
-  "rollout-begin": request(beginRollout, { format: 10 }),
-  "rollout-advance": request(advanceRollout, { format: 10 }),
-};
+// Rollouts
+
+/** The units that change together: one group, or a global unit on one machine. */
+export interface RolloutStep {
+  readonly units: readonly string[];
+  readonly machine?: string;
+  /** The units were down before the rollout, so their failure says nothing about the new revision. */
+  readonly wasDown?: true;
+  /** No machine was available to verify the units. Only the leader reads this; members of any format store it unread. */
+  readonly isSkipped?: true;
+}
+
+export interface RolloutProgress {
+  readonly phase: "updating" | "reverting" | "completed" | "failed";
+  /** Why the rollout was reverted or has failed. */
+  readonly reason: string | null;
+  /** The steps of the current phase. */
+  readonly steps: readonly RolloutStep[];
+  readonly position: number;
+  /** decisions.ts describes the phases and stages. */
+  readonly stage: "waiting" | "draining" | "verifying";
+}
+
+export interface RolloutPlan {
+  /** The template, or else the first unit. */
+  readonly name: string;
+  /** The units that have to be active or completed first, with their definitions when the rollout began. */
+  readonly prerequisites: readonly { readonly unit: string; readonly hash: string }[];
+  readonly units: readonly string[];
+  /** Indexes into `contents`, by unit. A rolling restart has no changes. */
+  readonly changes: Readonly<Record<string, { readonly from?: number; readonly to: number }>>;
+  /** Emptied when the rollout ends, because they include secrets. */
+  readonly contents: readonly Contents[];
+  readonly acceptsDataLoss?: true;
+}
+
+/** A change that the members apply to one step at a time. The last rollout of each name is kept. */
+export interface Rollout extends RolloutPlan, RolloutProgress {
+  /** The generation in which it began. */
+  readonly id: number;
+  readonly startedAt: number;
+  /** The number of transitions so far. */
+  readonly serial: number;
+}
+
+/**
+ * The machines that keep another record of a global unit until the rollout reaches them. Valid for one generation of the
+ * unit.
+ */
+interface HeldBack {
+  readonly generation: number;
+  readonly machines: readonly string[];
+  readonly record: UnitRecord;
+}
+
+export const isUnderWay = ({ phase }: Pick<RolloutProgress, "phase">): boolean =>
+  phase === "updating" || phase === "reverting";
+
+export const isRestart = ({ changes }: RolloutPlan): boolean => Object.keys(changes).length === 0;
 
 function beginRollout(
   ctx: ApplyContext,
@@ -493,20 +483,20 @@ interface AdvanceRollout {
   readonly id: number;
   readonly serial: number;
   readonly progress: Partial<RolloutProgress>;
-  /** Changes the units of the current step, in the same entry. */
+  /** A command that changes the units of the current step, in the same log entry. */
   readonly order?: ({ readonly kind: "submit" } & Submit) | ({ readonly kind: "set-desired" } & SetDesired);
 }
 
 function advanceRollout(ctx: ApplyContext, command: AdvanceRollout): Answer {
   const { state } = ctx;
-  const { name, id, serial, progress, order } = command;
+  const { name, id, serial, progress, order: change } = command;
   const before = state.rollouts.get(name);
   if (before?.id !== id || before.serial !== serial)
     return refused("stale-decision", `the rollout of ${name} has advanced in the meantime`);
   const rollout = { ...before, ...progress, serial: serial + 1 };
   const step = rollout.steps[rollout.position];
-  if (order?.kind === "set-desired") setDesired(ctx, order);
-  else if (order && step) changeUnits(ctx, rollout, step, order);
+  if (change?.kind === "set-desired") setDesired(ctx, change);
+  else if (change && step) changeUnits(ctx, rollout, step, change);
   if (step?.machine !== undefined && progress.stage === "verifying") releaseMachine(state, step);
   state.rollouts.set(name, isUnderWay(rollout) ? rollout : { ...rollout, contents: [] });
   // Units enter and leave DNS and the proxies with their step.
@@ -514,21 +504,21 @@ function advanceRollout(ctx: ApplyContext, command: AdvanceRollout): Answer {
     ctx.changes.units.add(unit);
   if (!isUnderWay(rollout))
     for (const unit of rollout.units) if (state.heldBack.delete(unit)) ctx.changes.units.add(unit);
-  if (rollout.phase !== before.phase) tellPhase(ctx, rollout);
+  if (rollout.phase !== before.phase) recordPhase(ctx, rollout);
   return done();
 }
 
-function changeUnits(ctx: ApplyContext, rollout: Rollout, step: RolloutStep, order: Submit): void {
+function changeUnits(ctx: ApplyContext, rollout: Rollout, step: RolloutStep, submission: Submit): void {
   const { state } = ctx;
   const [first = ""] = step.units;
   const [before, held] = [state.units.get(first), state.heldBack.get(first)];
   const isReverting = rollout.phase === "reverting";
-  for (const { name, text, hash, files = [] } of isReverting ? order.units : []) {
+  for (const { name, text, hash, files = [] } of isReverting ? submission.units : []) {
     const record = state.units.get(name);
     if (record?.desired === "launched" && step.units.includes(name))
       revertUnit(ctx, record, { text, hash, ...(files.length > 0 && { files }) }, rollout.reason ?? "");
   }
-  submit(ctx, order);
+  submit(ctx, submission);
   let record = state.units.get(first);
   if (step.machine === undefined || !before || !record) return;
   // With its former generation, the unit does not restart on the machines that the rollout has not reached.
@@ -546,12 +536,14 @@ function releaseMachine({ heldBack }: ClusterState, { units: [unit = ""], machin
   if (held) heldBack.set(unit, { ...held, machines: held.machines.filter((other) => other !== machine) });
 }
 
-function tellPhase({ tell }: ApplyContext, rollout: Rollout): void {
+function recordPhase({ tell }: ApplyContext, rollout: Rollout): void {
   const { name, phase, reason } = rollout;
   const subject = { unit: name, isRestart: isRestart(rollout) };
   if (phase === "completed") tell({ kind: "rollout-completed", ...subject });
   else tell({ kind: phase === "failed" ? "rollout-failed" : "rollout-reverting", ...subject, reason });
 }
+
+// Events, commands and hooks
 
 declare module "../../core/cluster/event-kinds.ts" {
   interface EventFields extends RolloutEvents {}
@@ -568,7 +560,7 @@ interface RolloutEvents {
   "rollout-reverting": OfRollout & { reason: string | null };
 }
 
-export const rolloutWording: Wording<keyof RolloutEvents> = {
+const wording: Wording<keyof RolloutEvents> = {
   kept: ({ unit, reason }) => `kept the new revision of ${unit}: ${reason}`,
   "went-back": ({ unit, reason }) => `rolled back ${unit} to its previous revision: ${reason}`,
   "rollout-started": (event) => `${nameRollout(event)} started`,
@@ -580,7 +572,11 @@ export const rolloutWording: Wording<keyof RolloutEvents> = {
 const nameRollout = ({ unit, isRestart }: EventFields["rollout-started"]): string =>
   `${isRestart ? "rolling restart" : "rollout"} of ${unit}`;
 
-const commands = { ...rolloutCommands, ...verificationCommands };
+const commands = {
+  "rollout-begin": request(beginRollout, { format: 10 }),
+  "rollout-advance": request(advanceRollout, { format: 10 }),
+  "end-trial": decision(endVerification),
+};
 
 declare module "../../core/cluster/command.ts" {
   interface Commands extends Readonly<typeof commands> {}
@@ -595,15 +591,15 @@ export const hooks: StateHooks = {
     formerCharacters: 0,
   }),
   commands,
-  wording: rolloutWording,
+  wording,
   submitting: submitRevisions,
   requested: (ctx, record, desired, isChange) => ({
-    ...askedFor(record, desired),
+    ...afterRequest(record, desired),
     ...(isChange && sameRevision(ctx, record, desired)),
   }),
   destroyed: ({ state }, unit) => {
     forgetRevisions(state, unit);
-    // A rollout that is under way continues with its other units.
+    // A rollout in progress continues with its other units.
     const rollout = state.rollouts.get(unit);
     if (rollout && !isUnderWay(rollout)) state.rollouts.delete(unit);
   },

@@ -40,7 +40,7 @@ export async function followRollout(
   timeoutMs: number,
 ): Promise<RolloutView> {
   const { client, clock } = session;
-  const goesOn = `the rollout of ${first.name} continues in the background`;
+  const continuation = `the rollout of ${first.name} continues in the background`;
   const hint = `follow it with flotillactl rollout status --wait, or revert it with flotillactl rollout cancel ${first.name}`;
   const printed = new Set<string>();
   try {
@@ -59,15 +59,19 @@ export async function followRollout(
       if (!isInProgress(rollout)) return { result: rollout };
       const activity = describeActivity(rollout);
       const onTimeout = (): never => {
-        throw new FlotillaError("timed-out", `still ${activity} after ${timeoutMs / 1000} s; ${goesOn}`, {
-          hint,
-        });
+        throw new FlotillaError(
+          "timed-out",
+          `still ${activity} after ${timeoutMs / 1000} s; ${continuation}`,
+          {
+            hint,
+          },
+        );
       };
       return { progress: activity, stage: activity, onTimeout };
     });
   } catch (error) {
     if (!(error instanceof FlotillaError) || error.code !== "interrupted") throw error;
-    throw new ExplainedInterruption(goesOn, hint);
+    throw new ExplainedInterruption(continuation, hint);
   }
 }
 

@@ -21,7 +21,7 @@ const columns: Readonly<Record<string, Column>> = {
   state: ({ status, reason }) => words[status] + (reason === null ? "" : `: ${reason}`),
 };
 
-/** Lists what units ran with, prints one revision of each, or the difference of two. */
+/** Lists the revisions of units, prints one revision of each, or compares two. */
 export async function showContents(
   given: readonly string[],
   options: HistoryOptions,
@@ -55,7 +55,7 @@ export async function showContents(
   }
 }
 
-/** Without a number it is the present one. @throws FlotillaError `revision-not-found` */
+/** Without a number, finds the current revision. @throws FlotillaError `revision-not-found` */
 function find({ unit, revisions }: RevisionsAnswer, wanted: number | undefined): RevisionView {
   const found = revisions.find((one) => (wanted === undefined ? isCurrent(one) : one.number === wanted));
   if (!found) throw revisionNotFound(unit, wanted, revisions);

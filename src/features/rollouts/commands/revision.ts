@@ -2,7 +2,7 @@ import { InvalidArgumentError } from "commander";
 import { differenceOfFiles, unifiedDiff } from "../../../cli/output/diff.ts";
 import type { RevisionView } from "../routes.ts";
 
-/** Two revisions to compare. Without `to`, the present one is meant. */
+/** Two revisions to compare. `to` defaults to the current one. */
 export interface Comparison {
   readonly from: number;
   readonly to: number | undefined;

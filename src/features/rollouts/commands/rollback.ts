@@ -19,6 +19,21 @@ interface Options extends WaitOptions {
   readonly json?: boolean;
 }
 
+interface UnitHistory extends Pick<RevisionsAnswer, "revisions" | "previous"> {
+  readonly unit: UnitView;
+}
+
+/** A unit with its current revision and the one to restore. */
+interface UnitRollback {
+  readonly unit: UnitView;
+  readonly from: RevisionView;
+  readonly to: RevisionView;
+  /** The number that the restored revision gets. */
+  readonly next: number;
+  /** The unit that has the revision `to`, if that is another one. */
+  readonly of?: string;
+}
+
 async function rollback(
   given: string,
   revision: number | undefined,
@@ -32,14 +47,16 @@ async function rollback(
   const units = await selectUnits(client, [given]);
   const isRolling = await canRoll(client);
   const isReverted = isRolling && revision === undefined && (await revertRollouts(session, units, options));
-  const found = isReverted ? [] : await findReturns(client, units, revision, { isRolling, withText: dryRun });
+  const found = isReverted
+    ? []
+    : await planRollbacks(client, units, revision, { isRolling, withText: dryRun });
   for (const { unit, from, to } of found)
     if (from === to) print(`Unit ${unit.name} is already at revision ${from.number}`);
-  const returns = found.filter(({ from, to }) => from !== to);
-  if (dryRun) for (const each of returns) showReturn(each);
-  else if (returns.length > 0) await goBack(session, returns, isRolling, options);
+  const rollbacks = found.filter(({ from, to }) => from !== to);
+  if (dryRun) for (const each of rollbacks) showRollback(each);
+  else if (rollbacks.length > 0) await performRollbacks(session, rollbacks, isRolling, options);
   if (!json) return;
-  const rows = returns
+  const rows = rollbacks
     .filter(({ unit }) => !unit.isTemplate)
     .map(({ unit: { name }, from, to, next }) => ({
       unit: name,
@@ -50,22 +67,23 @@ async function rollback(
   printJson(rows);
 }
 
-async function goBack(
+async function performRollbacks(
   session: Session,
-  returns: readonly Return[],
+  rollbacks: readonly UnitRollback[],
   isRolling: boolean,
   options: Options,
 ): Promise<void> {
   const { client } = session;
-  const asked = `the rollback of ${returns.map(({ unit }) => unit.name).join(", ")} may already have been requested`;
-  const units = returns.map(({ unit, to, of }) => ({ name: unit.name, to: to.number, ...(of && { of }) }));
+  const asked = `the rollback of ${rollbacks.map(({ unit }) => unit.name).join(", ")} may already have been requested`;
+  const units = rollbacks.map(({ unit, to, of }) => ({ name: unit.name, to: to.number, ...(of && { of }) }));
   const isRolled =
-    isRolling && (returns.length > 1 || returns.some(({ unit }) => unit.isGlobal && unit.type === "service"));
+    isRolling &&
+    (rollbacks.length > 1 || rollbacks.some(({ unit }) => unit.isGlobal && unit.type === "service"));
   const request = isRolled
     ? client.call("POST /v1/rollouts", { body: { rollback: units } }).then(({ rollout }) => rollout)
     : client.call("POST /v1/rollback", { body: { units } }).then(() => null);
   const rollout = await tellOnInterrupt(asked, request);
-  const others = returns.filter(({ unit }) => !unit.isTemplate);
+  const others = rollbacks.filter(({ unit }) => !unit.isTemplate);
   for (const { unit, from, to, of, next } of others)
     print(
       `Rolling back ${unit.name} from revision ${from.number} to revision ${to.number}${of ? ` of ${of}` : ""} (recorded as new revision ${next})`,
@@ -79,13 +97,13 @@ async function goBack(
   if (running.length > 0) await followRestart(session, "rollback", running, options);
 }
 
-/** With `isRolling`, the instances of a template go back as one release. */
-async function findReturns(
+/** With `isRolling`, the instances of a template are rolled back as one release. */
+async function planRollbacks(
   client: Client,
   units: readonly UnitView[],
   revision: number | undefined,
   { isRolling, withText }: { readonly isRolling: boolean; readonly withText: boolean },
-): Promise<Return[]> {
+): Promise<UnitRollback[]> {
   const historyOf = async (unit: UnitView): Promise<UnitHistory> => ({
     ...(await client.call("GET /v1/units/:name/revisions", {
       path: { name: unit.name },
@@ -94,13 +112,13 @@ async function findReturns(
     unit,
   });
   const releases = isRolling ? releasesIn(units, (await client.units()).units) : units.map((unit) => [unit]);
-  const returns = releases.map(async (members) =>
-    releaseReturns(await Promise.all(members.map(historyOf)), revision),
+  const rollbacks = releases.map(async (members) =>
+    releaseRollbacks(await Promise.all(members.map(historyOf)), revision),
   );
-  return (await Promise.all(returns)).flat();
+  return (await Promise.all(rollbacks)).flat();
 }
 
-/** A rollback during a rollout means the release before it. Returns whether there was a rollout. */
+/** A rollback during a rollout reverts that rollout. Returns whether there was one. */
 async function revertRollouts(
   session: Session,
   units: readonly UnitView[],
@@ -124,10 +142,69 @@ async function revertRollouts(
   return rollouts.length > 0;
 }
 
-function showReturn({ unit, from, to, of }: Return): void {
+function showRollback({ unit, from, to, of }: UnitRollback): void {
   const origin = unit.isTemplate ? "" : ` from revision ${from.number}`;
   print(`Would roll back ${unit.name}${origin} to revision ${to.number}${of ? ` of ${of}` : ""}`);
   printLines(differenceOfRevisions(unit.name, from, to));
+}
+
+const nextOf = (revisions: readonly RevisionView[]): number =>
+  1 + Math.max(...revisions.map(({ number }) => number));
+
+/** @throws FlotillaError `revision-not-found` */
+function ownRollback({ unit, revisions, previous }: UnitHistory, revision: number | undefined): UnitRollback {
+  const from = revisions.find(isCurrent);
+  const to = revisions.find(({ number }) => number === (revision ?? previous));
+  if (!from || !to) throw revisionNotFound(unit.name, revision, revisions);
+  return { unit, from, to, next: nextOf(revisions) };
+}
+
+/**
+ * Rolls all instances of a template back to the same release, together with the template. The instance that changed last defines
+ * that release. An instance with a definition of its own gets its own earlier revision.
+ */
+function releaseRollbacks(histories: readonly UnitHistory[], revision: number | undefined): UnitRollback[] {
+  const template = histories.find(({ unit }) => unit.isTemplate);
+  const instances = histories.filter((history) => history !== template);
+  const sinceOf = ({ revisions }: UnitHistory): string => revisions.find(isCurrent)?.since ?? "";
+  const rankOf = (history: UnitHistory): string =>
+    `${Number(history.unit.hash === template?.unit.hash)}${sinceOf(history)}`;
+  const hasTarget = ({ revisions, previous }: UnitHistory): boolean =>
+    revisions.some(({ number }) => number === (revision ?? previous));
+  const [latest] = instances.filter(hasTarget).sort((a, b) => rankOf(b).localeCompare(rankOf(a)));
+  if (!latest)
+    return (instances.length > 0 ? instances : histories).map((history) => ownRollback(history, revision));
+  const lead = ownRollback(latest, revision);
+  return histories.flatMap((history): UnitRollback | [] => {
+    const { unit, revisions } = history;
+    const from = revisions.find(isCurrent);
+    const next = nextOf(revisions);
+    const isLikeLead = unit.hash === lead.from.hash;
+    if (!from || (history === template && (!isLikeLead || lead.from === lead.to))) return [];
+    if (revision === undefined && !isLikeLead && unit.hash === lead.to.hash)
+      return { unit, from, to: from, next };
+    const own = hasTarget(history) ? ownRollback(history, revision) : undefined;
+    // A template numbers its revisions differently, so it follows its instances.
+    if (history === template && (own?.to === from || own?.to.hash !== lead.to.hash))
+      return { unit, from, to: lead.to, next, of: lead.unit.name };
+    if (own && (!isLikeLead || revision !== undefined || own.to.hash === lead.to.hash)) return own;
+    return isLikeLead
+      ? { unit, from, to: lead.to, next, of: lead.unit.name }
+      : ownRollback(history, revision);
+  });
+}
+
+/** Splits a selection into whole releases, each with its template if there is one, and single units. */
+function releasesIn(selected: readonly UnitView[], all: readonly UnitView[]): UnitView[][] {
+  const templateOf = ({ name }: UnitView): string => parseUnitName(name).template ?? name;
+  const isSelected = ({ name }: UnitView): boolean => selected.some((unit) => unit.name === name);
+  return [...new Set(selected.map(templateOf))].flatMap((template) => {
+    const members = all.filter((unit) => !unit.isDestroyed && templateOf(unit) === template);
+    const isWhole =
+      members.some((unit) => unit.isTemplate && isSelected(unit)) ||
+      members.every((unit) => unit.isTemplate || isSelected(unit));
+    return isWhole ? [members] : members.filter(isSelected).map((unit) => [unit]);
+  });
 }
 
 export function define(command: Command): void {
@@ -153,76 +230,4 @@ none are rolled back. All instances of a template go back to the same release,
 together with the template. A rollout that is in progress is reverted instead.`,
     );
   addWaitOptions(command).action(rollback);
-}
-
-export interface UnitHistory extends Pick<RevisionsAnswer, "revisions" | "previous"> {
-  readonly unit: UnitView;
-}
-
-/** A unit with its present revision, and the revision that it is to get. */
-export interface Return {
-  readonly unit: UnitView;
-  readonly from: RevisionView;
-  readonly to: RevisionView;
-  /** The number that the restored revision gets. */
-  readonly next: number;
-  /** The unit that has the revision `to`, if that is another one. */
-  readonly of?: string;
-}
-
-const nextOf = (revisions: readonly RevisionView[]): number =>
-  1 + Math.max(...revisions.map(({ number }) => number));
-
-/** @throws FlotillaError `revision-not-found` */
-function ownReturn({ unit, revisions, previous }: UnitHistory, revision: number | undefined): Return {
-  const from = revisions.find(isCurrent);
-  const to = revisions.find(({ number }) => number === (revision ?? previous));
-  if (!from || !to) throw revisionNotFound(unit.name, revision, revisions);
-  return { unit, from, to, next: nextOf(revisions) };
-}
-
-/**
- * Rolls all instances of a template back to the same release, together with the template. The instance that changed last defines
- * that release. An instance with a definition of its own gets its own earlier revision.
- */
-export function releaseReturns(histories: readonly UnitHistory[], revision: number | undefined): Return[] {
-  const template = histories.find(({ unit }) => unit.isTemplate);
-  const instances = histories.filter((history) => history !== template);
-  const sinceOf = ({ revisions }: UnitHistory): string => revisions.find(isCurrent)?.since ?? "";
-  const rankOf = (history: UnitHistory): string =>
-    `${Number(history.unit.hash === template?.unit.hash)}${sinceOf(history)}`;
-  const hasTarget = ({ revisions, previous }: UnitHistory): boolean =>
-    revisions.some(({ number }) => number === (revision ?? previous));
-  const [latest] = instances.filter(hasTarget).sort((a, b) => rankOf(b).localeCompare(rankOf(a)));
-  if (!latest)
-    return (instances.length > 0 ? instances : histories).map((history) => ownReturn(history, revision));
-  const lead = ownReturn(latest, revision);
-  return histories.flatMap((history): Return | [] => {
-    const { unit, revisions } = history;
-    const from = revisions.find(isCurrent);
-    const next = nextOf(revisions);
-    const isLikeLead = unit.hash === lead.from.hash;
-    if (!from || (history === template && (!isLikeLead || lead.from === lead.to))) return [];
-    if (revision === undefined && !isLikeLead && unit.hash === lead.to.hash)
-      return { unit, from, to: from, next };
-    const own = hasTarget(history) ? ownReturn(history, revision) : undefined;
-    // A template numbers its revisions differently, so it follows its instances.
-    if (history === template && (own?.to === from || own?.to.hash !== lead.to.hash))
-      return { unit, from, to: lead.to, next, of: lead.unit.name };
-    if (own && (!isLikeLead || revision !== undefined || own.to.hash === lead.to.hash)) return own;
-    return isLikeLead ? { unit, from, to: lead.to, next, of: lead.unit.name } : ownReturn(history, revision);
-  });
-}
-
-/** Splits a selection into whole releases, each with its template if there is one, and single units. */
-export function releasesIn(selected: readonly UnitView[], all: readonly UnitView[]): UnitView[][] {
-  const templateOf = ({ name }: UnitView): string => parseUnitName(name).template ?? name;
-  const isSelected = ({ name }: UnitView): boolean => selected.some((unit) => unit.name === name);
-  return [...new Set(selected.map(templateOf))].flatMap((template) => {
-    const members = all.filter((unit) => !unit.isDestroyed && templateOf(unit) === template);
-    const isWhole =
-      members.some((unit) => unit.isTemplate && isSelected(unit)) ||
-      members.every((unit) => unit.isTemplate || isSelected(unit));
-    return isWhole ? [members] : members.filter(isSelected).map((unit) => [unit]);
-  });
 }

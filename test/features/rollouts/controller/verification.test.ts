@@ -4,9 +4,11 @@ import { runProblem } from "../../../../src/api/contract/health.ts";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { judge } from "../../../../src/cli/units/wait.ts";
 import { requestRollout } from "../../../../src/features/rollouts/requests.ts";
-import { rolloutRoutes } from "../../../../src/features/rollouts/routes.ts";
+import { hooks } from "../../../../src/features/rollouts/routes.ts";
 import { sleep } from "../../../../src/util/clock.ts";
 import { leading } from "../../../core/leader/leading.ts";
+
+const listRollouts = hooks.routes.find(({ method, path }) => `${method} ${path}` === "GET /v1/rollouts");
 
 // What a release, a move and the client conclude from a start that is slow, unchecked, or never heard of again.
 
@@ -41,7 +43,7 @@ async function scene(options = "") {
     version: () => /v\d/.exec(replica.state.units.get(name).text)[0],
     rollout: () => replica.state.rollouts.get(name),
     steps: async () => {
-      const { rollouts } = await rolloutRoutes[0].handle({ leading: cluster });
+      const { rollouts } = await listRollouts.handle({ leading: cluster });
       return rollouts[0].steps.map(({ machine, status }) => `${machine?.id} ${status}`);
     },
     view: () => viewUnit(leader, name),

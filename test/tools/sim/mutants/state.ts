@@ -205,8 +205,8 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
     "contents",
     edit("the next leader goes on with a trial", /is still on trial/, [
       "features/rollouts/controller.ts",
-      "const trials = new Map<number, Set<string>>();",
-      "const trials = new Map([...view.state.units.values()].map(({ trial }) => [trial?.since, new Set()]));",
+      "const verifications = new Map<number, Set<string>>();",
+      "const verifications = new Map([...view.state.units.values()].map(({ trial }) => [trial?.since, new Set()]));",
     ]),
   ),
   "limit-uncounted": ofScene(
