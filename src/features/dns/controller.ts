@@ -23,16 +23,16 @@ import {
   type Reply,
   rcodes,
   readQuery,
-  writeFault,
+  writeError,
   writeReply,
 } from "./decisions.ts";
 import type { NameService } from "./scripts.ts";
 
 /** How long to wait for one leader's answer, in milliseconds. */
 const ANSWER_MS_MAX = 1_000;
-/** How long to ask again while nobody knows, in milliseconds. Resolvers wait for 5 s. */
-const PATIENCE_MS = 3_500;
-const AGAIN_MS = 100;
+/** How long a lookup is retried while its result is unknown. Resolvers time out after 5 s. */
+const LOOKUP_MS_MAX = 3_500;
+const LOOKUP_RETRY_MS = 100;
 
 const port = z.strictObject({ name: z.string(), protocol: z.enum(["tcp", "udp"]), port: z.int() });
 
@@ -58,10 +58,10 @@ const nameAnswer = z
     "`none`: the name does not exist; `unknown`: a machine that may run the unit has not been reached yet; `found`: the name exists, with its addresses if there are any",
   );
 
-export interface Names {
-  /** Where a name below the zone is, in lower case. A late answer is better than none. Never rejects. */
+interface Names {
+  /** Looks up a lower-case name relative to the zone, and retries while the result is unknown. Never rejects. */
   find(host: string): Promise<Found>;
-  /** The leader's answer to the other members. */
+  /** The endpoint through which the other members query the leader. */
   readonly route: Route;
 }
 
@@ -78,7 +78,7 @@ interface NamesOptions {
  */
 export function createNames({ consensus, replica, leading, findMember }: NamesOptions): Names {
   const directory = createDirectory(replica);
-  const underWay = new Map<string, Promise<Found>>();
+  const pending = new Map<string, Promise<Found>>();
   /** Set while no leader answers. */
   let silence: { readonly sinceMs: number; readonly lastMs: number } | undefined;
   let ledAtMs = Number.NEGATIVE_INFINITY;
@@ -86,46 +86,46 @@ export function createNames({ consensus, replica, leading, findMember }: NamesOp
     if (consensus.status().leader !== undefined) ledAtMs = performance.now();
   }, ANSWER_MS_MAX).unref();
 
-  const look = async ({ leader }: Leading, host: string): Promise<Found> => {
+  const lookUpAsLeader = async ({ leader }: Leading, host: string): Promise<Found> => {
     await consensus.confirmLeadership();
     const members = consensus.members().map(({ id, address }) => [apiOf(address).host, id] as const);
     return lookUp(leader, directory, new Map(members), host);
   };
   const ask = async (host: string): Promise<Found> => {
     const mine = leading();
-    if (mine) return look(mine, host);
+    if (mine) return lookUpAsLeader(mine, host);
     const call = findMember(consensus.status().leader);
     if (!call) throw new FlotillaError("no-leader", "the cluster has no leader");
     const path = `/v1/names/${encodeURIComponent(host)}`;
     return (await askMember({ ...call, path }, ANSWER_MS_MAX)) as Found;
   };
   /** If this member is cut off for longer than an election, clients should ask another member at once. */
-  const askInPatience = async (host: string): Promise<Found> => {
+  const askUntilKnown = async (host: string): Promise<Found> => {
     const beganMs = performance.now();
     for (;;) {
       const late = sleep(systemClock, ANSWER_MS_MAX).then(() => undefined);
       const found = await Promise.race([ask(host).catch(() => undefined), late]);
       const nowMs = performance.now();
-      const isNew = silence === undefined || nowMs - silence.lastMs > PATIENCE_MS;
+      const isNew = silence === undefined || nowMs - silence.lastMs > LOOKUP_MS_MAX;
       silence = found ? undefined : { sinceMs: isNew ? nowMs : (silence?.sinceMs ?? nowMs), lastMs: nowMs };
       if (found && found.kind !== "unknown") return found;
       const alone = found ?? lookUpAlone(replica.state, directory, host, nowMs - ledAtMs);
       if (alone.kind !== "unknown") return alone;
-      if (nowMs - Math.min(beganMs, silence?.sinceMs ?? beganMs) >= PATIENCE_MS) return { kind: "unknown" };
-      await sleep(systemClock, AGAIN_MS);
+      if (nowMs - Math.min(beganMs, silence?.sinceMs ?? beganMs) >= LOOKUP_MS_MAX) return { kind: "unknown" };
+      await sleep(systemClock, LOOKUP_RETRY_MS);
     }
   };
   return {
     find: (host) => {
-      const found = underWay.get(host) ?? askInPatience(host).finally(() => underWay.delete(host));
-      underWay.set(host, found);
+      const found = pending.get(host) ?? askUntilKnown(host).finally(() => pending.delete(host));
+      pending.set(host, found);
       return found;
     },
     route: route("GET /v1/names/:host", "read", {
       summary: "Resolve a name in the cluster's DNS zone, such as app-redis, 1.redis or ID.machines",
-      isUnconfirmed: true, // `look` asks for the confirmation.
+      isUnconfirmed: true, // `lookUpAsLeader` asks for the confirmation.
       answer: nameAnswer,
-      handle: ({ leading, path }) => look(leading, path.host.toLowerCase()),
+      handle: ({ leading, path }) => lookUpAsLeader(leading, path.host.toLowerCase()),
     }),
   };
 }
@@ -133,13 +133,13 @@ export function createNames({ consensus, replica, leading, findMember }: NamesOp
 /** How many queries may wait for an answer. Others are dropped. */
 const QUERIES_MAX = 4_096;
 const CONNECTIONS_MAX = 64;
-/** How long a connection may be silent, in milliseconds. */
-const SILENCE_MS_MAX = 5_000;
+/** The idle timeout of a TCP connection. */
+const IDLE_MS_MAX = 5_000;
 /** For one connection: the bytes that wait to be processed or sent, and the queries without an answer. */
 const BACKLOG_BYTES_MAX = 64 * 1024;
 const PIPELINED_MAX = 64;
 
-export interface DnsOptions {
+interface DnsOptions {
   readonly host: string;
   readonly port: number;
   readonly answer: (query: Query) => Promise<Reply>;
@@ -149,7 +149,7 @@ export interface DnsOptions {
   readonly answered?: (rcode: number) => void;
 }
 
-export interface DnsServer {
+interface DnsServer {
   readonly port: number;
   close(): Promise<void>;
 }
@@ -194,7 +194,7 @@ export async function serveDns(options: DnsOptions): Promise<DnsServer> {
 
 type Respond = (bytes: Buffer, client: string, over: "udp" | "tcp") => Promise<Buffer | undefined>;
 
-/** Never rejects. Undefined: no answer is sent. */
+/** The responder never rejects. It returns undefined for a packet that gets no response. */
 export function createResponder({ answer, admit, answered }: DnsOptions): Respond {
   let waiting = 0;
   return async (bytes, client, over) => {
@@ -202,7 +202,7 @@ export function createResponder({ answer, admit, answered }: DnsOptions): Respon
     if (incoming.kind === "drop" || waiting >= QUERIES_MAX || !admit(client)) return undefined;
     if (incoming.kind === "faulty") {
       answered?.(incoming.rcode);
-      return writeFault(incoming.id, incoming.rcode);
+      return writeError(incoming.id, incoming.rcode);
     }
     waiting++;
     try {
@@ -223,7 +223,7 @@ function serveStream(socket: Socket, respond: Respond): void {
   let rest = Buffer.alloc(0);
   let work = Promise.resolve();
   let waiting = 0;
-  socket.setTimeout(SILENCE_MS_MAX, () => socket.destroy());
+  socket.setTimeout(IDLE_MS_MAX, () => socket.destroy());
   socket.on("error", () => socket.destroy());
   const reply = async (message: Buffer): Promise<void> => {
     const bytes = await respond(message, client, "tcp");
@@ -255,10 +255,10 @@ export function parseListen(text: string): { readonly host: string; readonly por
   return isIP(host) !== 0 && port >= 1 && port <= 65_535 ? { host, port } : undefined;
 }
 
-/** Delay before a taken address is tried again, in milliseconds. */
-const RETRY_MS = 10_000;
+/** The delay before another attempt to bind an address that is in use. */
+const BIND_RETRY_MS = 10_000;
 
-/** Answers DNS as soon as the address is free. Without it the member still works as a leader. */
+/** Starts the DNS server, and retries until its address is free. The member works without it in the meantime. */
 export function keepDns(
   { listen, zone, rate }: NonNullable<Config["dns"]>,
   { find }: Pick<Names, "find">,
@@ -283,14 +283,14 @@ export function keepDns(
         if (describeError(error) !== problem)
           log("error", `could not serve DNS on ${listen}: ${describeError(error)}`);
         problem = describeError(error);
-        systemClock.after(RETRY_MS, start);
+        systemClock.after(BIND_RETRY_MS, start);
       },
     );
   };
   start();
 }
 
-/** All members are expected to answer on the same port, each on its own address; undefined: machines stay as they are. */
+/** All members are assumed to serve DNS on the same port. Returns undefined if the machines' resolvers are not to be changed. */
 export function nameServiceOf(
   dns: Config["dns"],
   consensus: Pick<Consensus, "members">,

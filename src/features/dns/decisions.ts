@@ -1,6 +1,6 @@
+import * as packet from "dns-packet";
 import { isIP } from "node:net";
 import type { Answer } from "dns-packet";
-import * as packet from "dns-packet";
 import type { Replica } from "../../core/cluster/apply.ts";
 import { leaseDelayMs } from "../../core/cluster/leases.ts";
 import { givenName } from "../../core/cluster/machine-names.ts";
@@ -13,14 +13,16 @@ import { parseUnit, type Unit } from "../../core/unit/unit.ts";
 import type { NamedPort } from "../../core/unit/values.ts";
 import type { Tenure } from "../health/controller.ts";
 
+// The names of units
+
 /** Which units have a DNS name. Every member keeps this up to date. */
-export interface Directory {
-  /** The units with this name; undefined: no unit has it. */
+interface Directory {
+  /** The units with this name, or undefined if there are none. */
   units(host: string): readonly string[] | undefined;
 }
 
 export function createDirectory({ state, onChange }: Pick<Replica, "state" | "onChange">): Directory {
-  /** By name: the rank with which each unit has it. */
+  /** For each name, the units that have it and their ranks. */
   const ranks = new Map<string, Map<string, number>>();
   const update = (units: Iterable<string>): void => {
     for (const unit of units)
@@ -72,13 +74,13 @@ export function namesOf(unit: string): readonly UnitLabel[] {
 }
 
 /** `rank` decides between units with the same name: a unit's own name, an instance's name, the shared name of instances. */
-export interface UnitLabel {
+interface UnitLabel {
   readonly host: string;
   readonly rank: 0 | 1 | 2;
 }
 
-/** The label for a text; empty: the text has none. */
-export function labelOf(text: string): string {
+/** The DNS label for a text, or an empty string if it has none. */
+function labelOf(text: string): string {
   const label = text
     .toLowerCase()
     .replaceAll(/[^a-z0-9-]+/g, "-")
@@ -88,8 +90,10 @@ export function labelOf(text: string): string {
 
 const join = (first: string, second: string) => (first === "" || second === "" ? "" : `${first}.${second}`);
 
+// Looking up a name in the cluster
+
 /** A machine where a unit serves now. */
-export interface Place {
+interface Place {
   readonly address: string;
   /** The machine's own name, below the zone. */
   readonly machine: string;
@@ -97,8 +101,8 @@ export interface Place {
 }
 
 /**
- * What a name below the zone resolves to. `none`: nothing has this name · `unknown`: the leader does not know yet where it is ·
- * `found`: where it is, if anywhere; `ports` includes those of units that do not run.
+ * The result of a lookup. `none`: the name does not exist. `unknown`: the leader has not observed the unit yet. `found`: the
+ * name exists, possibly without an address; `ports` includes those of stopped units. Members exchange this as JSON.
  */
 export type Found =
   | { readonly kind: "none" }
@@ -107,12 +111,12 @@ export type Found =
 
 /** All names below this one are machines. */
 const machinesHost = "machines";
-/** The most places in one answer. */
+/** The maximum number of addresses in one answer. */
 const PLACES_MAX = 100;
 const SHORT_ID_LENGTH = 8;
 
 /** Member ids by the address of their machine. A member id is a name and random digits. */
-export type MemberNames = ReadonlyMap<string, string>;
+type MemberNames = ReadonlyMap<string, string>;
 
 /** Looks up `host`, in lower case and without the zone, in the cluster as the leader sees it now. */
 export function lookUp(leader: Leader, directory: Directory, members: MemberNames, host: string): Found {
@@ -129,7 +133,7 @@ export function lookUp(leader: Leader, directory: Directory, members: MemberName
   return gather(
     leader,
     units,
-    units.map((unit) => whereIs(leader, unit)),
+    units.map((unit) => locate(leader, unit)),
   );
 }
 
@@ -143,7 +147,7 @@ function lookUpRole(leader: Leader, directory: Directory, host: string): Found {
       return gather(
         leader,
         instances,
-        instances.map((unit) => whereIsInstance(leader, unit, role)),
+        instances.map((unit) => locateInstance(leader, unit, role)),
       );
     const units = (directory.units(name) ?? []).filter((unit) =>
       leader.view.catalog.get(unit)?.flotilla.roles.some((one) => one.name === role),
@@ -158,32 +162,32 @@ function lookUpRole(leader: Leader, directory: Directory, host: string): Found {
  * Where the units with the role are. If only one unit can have the role, the latest holder counts: the former one may not know
  * yet that it has lost the role.
  */
-function holders(leader: Leader, units: readonly string[], role: string): readonly Whereabouts[] {
+function holders(leader: Leader, units: readonly string[], role: string): readonly Location[] {
   const asked = units.map((unit) => ({ unit, tenure: leader.roles.of(unit, role) }));
   const found = asked.flatMap(({ unit, tenure }) => {
     if (tenure === undefined) return [];
-    return [{ sinceMs: tenure === "unknown" ? -1 : tenure.sinceMs, ...whereIsIn(leader, unit, tenure) }];
+    return [{ sinceMs: tenure === "unknown" ? -1 : tenure.sinceMs, ...locateHolder(leader, unit, tenure) }];
   });
-  if (!singular.includes(role)) return found;
+  if (!singularRoles.includes(role)) return found;
   const up = found.filter(({ places }) => places.length > 0);
   const [last] = up.sort((a, b) => b.sinceMs - a.sinceMs);
   return last ? [last] : found;
 }
 
 /** During an election the answer is unknown, so that a query waits for the new primary. */
-function whereIsInstance(leader: Leader, unit: string, role: "primary" | "standby"): Whereabouts {
-  const standing = leader.replicaSets.statusOf(unit);
-  const set = leader.view.state.replicaSets.get(standing?.template ?? "");
+function locateInstance(leader: Leader, unit: string, role: "primary" | "standby"): Location {
+  const status = leader.replicaSets.statusOf(unit);
+  const set = leader.view.state.replicaSets.get(status?.template ?? "");
   const isRecorded = role === "primary" && set?.phase === "active" && set.primary === unit;
-  if (standing?.role === role || (isRecorded && standing?.role === "unknown")) return whereIs(leader, unit);
-  return { places: [], isKnown: standing?.noPrimary === undefined };
+  if (status?.role === role || (isRecorded && status?.role === "unknown")) return locate(leader, unit);
+  return { places: [], isKnown: status?.noPrimary === undefined };
 }
 
 /** Roles that one instance has at a time. */
-const singular: readonly string[] = ["master", "primary", "leader", "active"];
+const singularRoles: readonly string[] = ["master", "primary", "leader", "active"];
 
-const whereIsIn = (leader: Leader, unit: string, tenure: Tenure | "unknown"): Whereabouts =>
-  tenure === "unknown" ? { places: [], isKnown: false } : whereIs(leader, unit);
+const locateHolder = (leader: Leader, unit: string, tenure: Tenure | "unknown"): Location =>
+  tenure === "unknown" ? { places: [], isKnown: false } : locate(leader, unit);
 
 /** Each way to read a name as a unit and a role, the longest unit name first. */
 function rolesIn(host: string): readonly { readonly name: string; readonly role: string }[] {
@@ -198,7 +202,7 @@ function rolesIn(host: string): readonly { readonly name: string; readonly role:
   return [...below, ...behind];
 }
 
-function gather(leader: Leader, units: readonly string[], found: readonly Whereabouts[]): Found {
+function gather(leader: Leader, units: readonly string[], found: readonly Location[]): Found {
   const serving = found.flatMap(({ places }) => places);
   const withdrawn = found.flatMap(({ withdrawn = [] }) => withdrawn);
   const places = (serving.length > 0 ? serving : withdrawn).slice(0, PLACES_MAX);
@@ -226,29 +230,29 @@ function namesOfMachine({ id, address, metadata }: MachineRecord, members: Membe
 
 function machinePlace(leader: Leader, machine: MachineRecord): Found {
   const isThere = machine.status === "up" && leader.controllers.get(machine.id)?.phase === "ready";
-  if (!isThere && isExpected(leader, machine)) return { kind: "unknown" };
+  if (!isThere && isUnobserved(leader, machine)) return { kind: "unknown" };
   return { kind: "found", places: isThere ? placeOn(machine, []) : [], ports: [] };
 }
 
-interface Whereabouts {
+interface Location {
   readonly places: readonly Place[];
   /** Healthy places that a rollout is about to restart. They count only if there is no other place. */
   readonly withdrawn?: readonly Place[];
-  /** False while a machine that should know has not been asked. */
+  /** False until every machine that may run the unit has been observed. */
   readonly isKnown: boolean;
 }
 
 /** Where a unit runs and is healthy. */
-function whereIs(leader: Leader, unit: string): Whereabouts {
+function locate(leader: Leader, unit: string): Location {
   const { state, catalog } = leader.view;
-  const home = state.machines.get(state.placements.get(unit)?.machine ?? "");
-  const machines = catalog.globals.has(unit) ? [...state.machines.values()] : home ? [home] : [];
+  const assigned = state.machines.get(state.placements.get(unit)?.machine ?? "");
+  const machines = catalog.globals.has(unit) ? [...state.machines.values()] : assigned ? [assigned] : [];
   const ports = catalog.get(unit)?.flotilla.ports ?? [];
   const now = { view: leader.view, machines: leader.controllers };
   const statusOn = ({ id }: MachineRecord) => servingStatusOn(now, unit, id, leader.healthChecks.direct);
   const isUnchecked = machines.some((machine) => statusOn(machine).code === "first-check");
   const isUp = (machine: MachineRecord) => {
-    if (isExpected(leader, machine)) return servesUnseenMs(state, catalog.get(unit), machine) > 0;
+    if (isUnobserved(leader, machine)) return unattendedServiceMs(state, catalog.get(unit), machine) > 0;
     return statusOn(machine).state === "ready";
   };
   const placesOf = (isWithdrawn: boolean): Place[] =>
@@ -258,19 +262,19 @@ function whereIs(leader: Leader, unit: string): Whereabouts {
   return {
     places: placesOf(false),
     withdrawn: placesOf(true),
-    isKnown: !isUnchecked && !machines.some((machine) => isExpected(leader, machine)),
+    isKnown: !isUnchecked && !machines.some((machine) => isUnobserved(leader, machine)),
   };
 }
 
 /**
- * Whether a machine may run units that the leader has not seen yet. A new leader has not reached every machine. Units on a
- * suspect machine may still run: where they are is known once that machine is back or lost.
+ * Whether a machine may run units that the leader has not observed. This applies to machines that a new leader has not
+ * reached yet, and to a suspect machine until it reconnects or is declared lost.
  */
-const isExpected = ({ controllers }: Leader, machine: MachineRecord): boolean =>
+const isUnobserved = ({ controllers }: Leader, machine: MachineRecord): boolean =>
   (isObeying(machine) || machine.status === "suspect") && controllers.get(machine.id)?.units === undefined;
 
 /** How long a unit is expected to serve at its placement without any contact with a leader. */
-function servesUnseenMs(state: ClusterState, parsed: Unit | undefined, machine: MachineRecord): number {
+function unattendedServiceMs(state: ClusterState, parsed: Unit | undefined, machine: MachineRecord): number {
   const unit = parsed?.name ?? "";
   const placement = state.placements.get(unit);
   const isServing = state.units.get(unit)?.desired === "launched" && !state.rests.has(unit);
@@ -305,7 +309,9 @@ export function lookUpAlone(
     const machine = state.machines.get(state.placements.get(unit)?.machine ?? "");
     if (!record || !machine) return [];
     const parsed = parseUnit(unit, record.text, unit, record.files);
-    return servesUnseenMs(state, parsed, machine) > silentMs ? placeOn(machine, parsed.flotilla.ports) : [];
+    return unattendedServiceMs(state, parsed, machine) > silentMs
+      ? placeOn(machine, parsed.flotilla.ports)
+      : [];
   });
   const [first] = places;
   return first
@@ -317,10 +323,12 @@ export function lookUpAlone(
 const placeOn = ({ id, address }: MachineRecord, ports: readonly NamedPort[]): Place[] =>
   isIP(address) === 0 ? [] : [{ address, machine: `${id}.${machinesHost}`, ports }];
 
+// The wire format
+
 /** The question of a query, and its options. */
 export interface Query {
   readonly id: number;
-  /** The client wants recursion. A flag in the answer says that there is none. */
+  /** The RD flag, which the response repeats. */
   readonly wantsRecursion: boolean;
   /** The question's bytes. The answer repeats them exactly. */
   readonly question: Buffer;
@@ -332,8 +340,8 @@ export interface Query {
   readonly edns: { readonly size: number; readonly version: number } | undefined;
 }
 
-/** A query; a packet that gets an error; or one that gets no answer. */
-export type Incoming =
+/** A valid query, a packet that gets an error response, or a packet that is ignored. */
+type Incoming =
   | { readonly kind: "query"; readonly query: Query }
   | { readonly kind: "faulty"; readonly id: number; readonly rcode: number }
   | { readonly kind: "drop" };
@@ -405,7 +413,7 @@ function readName(bytes: Buffer): { readonly labels: readonly string[]; readonly
   return undefined;
 }
 
-/** Null: the record is not an OPT record. */
+/** Returns null if the record is not an OPT record. */
 function readOpt(bytes: Buffer): Query["edns"] | null {
   // Checked first, so that no other kind of record is read.
   if (bytes.length < 11 || bytes[0] !== 0 || bytes.readUInt16BE(1) !== OPT) return null;
@@ -414,7 +422,7 @@ function readOpt(bytes: Buffer): Query["edns"] | null {
 }
 
 /** The answer to an unreadable query. */
-export const writeFault = (id: number, rcode: number): Buffer =>
+export const writeError = (id: number, rcode: number): Buffer =>
   packet.encode({ type: "response", id, flags: rcode });
 
 /**
@@ -431,10 +439,10 @@ export function writeReply(query: Query, reply: Reply, over: "udp" | "tcp"): Buf
   return write(query, { ...reply, answers: [], authorities: [], additionals: [] }, true);
 }
 
-function write({ id, question, edns, wantsRecursion }: Query, reply: Reply, isCut: boolean): Buffer {
+function write({ id, question, edns, wantsRecursion }: Query, reply: Reply, isTruncated: boolean): Buffer {
   const isBadVersion = edns !== undefined && edns.version > 0;
   const { rcode, isOurs, answers, authorities, additionals } = isBadVersion ? emptyReply : reply;
-  const flags = (isOurs ? 0x0400 : 0) | (isCut ? 0x0200 : 0) | (wantsRecursion ? 0x0100 : 0) | rcode;
+  const flags = (isOurs ? 0x0400 : 0) | (isTruncated ? 0x0200 : 0) | (wantsRecursion ? 0x0100 : 0) | rcode;
   const opt: packet.OptAnswer = {
     type: "OPT",
     name: ".",
@@ -460,10 +468,12 @@ function write({ id, question, edns, wantsRecursion }: Query, reply: Reply, isCu
 
 const emptyReply: Reply = { rcode: 0, isOurs: false, answers: [], authorities: [], additionals: [] };
 
+// The records of the zone
+
 /** The domain of all names, unless `[dns]` sets another one. */
 export const defaultZone = "flotilla";
 
-/** In seconds. It is short so that clients soon notice a takeover. */
+/** The TTL is short so that clients notice a failover quickly. */
 const TTL_S = 1;
 const IN = 1;
 const ANY_CLASS = 255;
@@ -500,13 +510,13 @@ export async function answer(
 }
 
 /** A name below the zone: a host, or a service on it: `_redis._tcp.HOST`, or its parent `_tcp.HOST`. */
-interface Asked {
+interface QueriedName {
   readonly host: string;
   readonly service?: { readonly name: string | undefined; readonly protocol: string };
 }
 
-/** Undefined: no unit or machine can have this name. */
-function readHost(labels: readonly string[]): Asked | undefined {
+/** Returns undefined if no unit or machine can have this name. */
+function readHost(labels: readonly string[]): QueriedName | undefined {
   const services = labels.filter((label) => label.startsWith("_")).length;
   const [first = "", second = ""] = labels;
   const host = labels.slice(services);
@@ -528,14 +538,19 @@ function hostReply(zone: string, { labels, type }: Query, places: readonly Place
 
 type FoundPlaces = Extract<Found, { kind: "found" }>;
 
-function serviceReply(zone: string, { labels, type }: Query, { service }: Asked, found: FoundPlaces): Reply {
-  const isMeant = ({ name, protocol }: NamedPort) =>
+function serviceReply(
+  zone: string,
+  { labels, type }: Query,
+  { service }: QueriedName,
+  found: FoundPlaces,
+): Reply {
+  const matches = ({ name, protocol }: NamedPort) =>
     protocol === service?.protocol && (service.name === undefined || service.name === name);
-  if (!found.ports.some(isMeant)) return noSuchName(zone);
+  if (!found.ports.some(matches)) return noSuchName(zone);
   const isAsked = type === recordTypes.SRV || type === recordTypes.ANY;
   if (service?.name === undefined || !isAsked) return replyWith(zone, []);
   const serving = found.places.flatMap((place) =>
-    place.ports.filter(isMeant).map(({ port }) => ({ place, port })),
+    place.ports.filter(matches).map(({ port }) => ({ place, port })),
   );
   const answers = serving.map(({ place, port }): Answer => {
     const data = { priority: 0, weight: 0, port, target: `${place.machine}.${zone}` };
@@ -572,7 +587,7 @@ const noSuchName = (zone: string): Reply => ({
   authorities: [soa(zone)],
 });
 
-/** Says how long a client may remember a missing name. */
+/** The SOA record sets the TTL of negative answers. */
 const soa = (zone: string): Answer => ({
   type: "SOA",
   name: zone,

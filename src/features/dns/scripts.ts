@@ -9,7 +9,7 @@ import { shellScript } from "../../util/shell-script.ts";
 
 const directory = "/run/flotilla-names";
 /** Runs the script again whenever networkd or resolved records something new about links. */
-export const linkWatch = "flotilla-names.path";
+const linkWatch = "flotilla-names.path";
 
 export const resolverUnit = "systemd-resolved.service";
 
@@ -18,9 +18,9 @@ export interface ResolverState {
   /** Servers for the whole machine, of resolved.conf, its drop-ins or /etc/resolv.conf. */
   readonly servers: readonly string[];
   readonly domains: readonly string[];
-  /** Whether the servers of a link are asked for names of any domain. */
+  /** Whether the servers of some link receive queries for any domain. */
   readonly isServedByLinks: boolean;
-  /** Whether only links are asked for names of other domains: see `keepToLinks()`. */
+  /** Whether queries for other domains go only to the servers of links. See `linkScript`. */
   readonly isKeptToLinks: boolean;
   /** Whether programs bypass systemd-resolved and ask the servers that it lists: first the global ones, then those of links. */
   readonly isBypassed: boolean;
@@ -29,7 +29,7 @@ export interface ResolverState {
 /** resolvectl breaks lines at the terminal's width. A link may get its servers a moment after its address. */
 const script = shellScript("features/dns/scripts/resolver.sh", { LINK_WATCH: linkWatch }).trimEnd();
 
-/** Rejects with "resolver-silent" or the connection's end. */
+/** Rejects with "resolver-silent", or if the connection ends. */
 export async function askResolver(connection: Connection): Promise<ResolverState> {
   const { stdout } = await runScript(connection, {
     shell: "sh",
@@ -46,30 +46,33 @@ export async function askResolver(connection: Connection): Promise<ResolverState
   return parseResolver(stdout);
 }
 
-/** Reads what the script says: after each word lines as `Global: 192.0.2.1` and `Link 2 (eth0): 192.0.2.1 192.0.2.2`. */
+/**
+ * Parses the script's output. Each section name is followed by lines such as `Global: 192.0.2.1` and `Link 2 (eth0):
+ * 192.0.2.2`.
+ */
 export function parseResolver(text: string): ResolverState {
-  const said = new Map<string, readonly string[]>();
-  const words = new Set<string>();
-  let what = "";
+  const values = new Map<string, readonly string[]>();
+  const sections = new Set<string>();
+  let section = "";
   for (const line of text.split("\n")) {
-    const [, about, rest = ""] = /^(Global|Link \d+ \([^)]*\)):(.*)$/.exec(line) ?? [];
-    if (about !== undefined)
-      said.set(
-        `${what} ${about}`,
+    const [, scope, rest = ""] = /^(Global|Link \d+ \([^)]*\)):(.*)$/.exec(line) ?? [];
+    if (scope !== undefined)
+      values.set(
+        `${section} ${scope}`,
         rest.split(" ").filter((word) => word !== ""),
       );
     else if (/^[a-z-]+$/.test(line)) {
-      what = line;
-      words.add(line);
+      section = line;
+      sections.add(line);
     }
   }
-  const links = [...said].filter(([key, servers]) => key.startsWith("dns Link") && servers.length > 0);
+  const links = [...values].filter(([key, servers]) => key.startsWith("dns Link") && servers.length > 0);
   return {
-    servers: (said.get("dns Global") ?? []).map(plainServer),
-    domains: said.get("domain Global") ?? [],
-    isServedByLinks: links.some(([key]) => said.get(key.replace("dns", "default-route"))?.[0] === "yes"),
-    isKeptToLinks: words.has("kept-to-links"),
-    isBypassed: words.has("bypassed"),
+    servers: (values.get("dns Global") ?? []).map(plainServer),
+    domains: values.get("domain Global") ?? [],
+    isServedByLinks: links.some(([key]) => values.get(key.replace("dns", "default-route"))?.[0] === "yes"),
+    isKeptToLinks: sections.has("kept-to-links"),
+    isBypassed: sections.has("bypassed"),
   };
 }
 
@@ -83,9 +86,10 @@ export function plainServer(server: string): string {
 const mark = "~by.flotilla.invalid";
 
 /**
- * systemd-resolved asks the machine's global servers for every name, together with those of links. A name that does not exist
- * then waits for members that are off. With the domain `~.` only links are asked. If somebody else has given `~.` to a link,
- * as a VPN does, only that link must be asked. A change during a run starts no second run, so the script looks again.
+ * systemd-resolved sends every query to the global servers as well as to those of links, so the lookup of a nonexistent name
+ * waits for members that are down. With the domain `~.` on the links, only their servers are queried. If another program,
+ * such as a VPN, has set `~.` on a link, only that link must have it. A change during a run triggers no second run, so the
+ * script checks again.
  */
 export const linkScript = shellScript("features/dns/scripts/links.sh", { MARK: mark });
 
@@ -97,8 +101,8 @@ const watchScript = shellScript("features/dns/scripts/watch-links.sh", {
   LINK_UNIT: linkWatch.replace(".path", ""),
 }).trimEnd();
 
-/** From now on names of other domains are asked of links only, or no longer so. Rejects with "resolver-failed" or the connection's end. */
-export async function keepToLinks(connection: Connection, isKept: boolean): Promise<void> {
+/** Turns the routing of `linkScript` on or off. Rejects with "resolver-failed", or if the connection ends. */
+async function keepToLinks(connection: Connection, isKept: boolean): Promise<void> {
   await runScript(connection, {
     shell: "bash",
     text: watchScript,
@@ -113,7 +117,7 @@ export async function keepToLinks(connection: Connection, isKept: boolean): Prom
 
 declare module "../../core/leader/context.ts" {
   interface LeaderServices {
-    /** The name servers for machines; left out: machines keep their own. */
+    /** The name servers to configure on machines. Without it, their resolvers are not changed. */
     readonly names?: NameService | undefined;
   }
 }
@@ -141,9 +145,7 @@ const serversIn = (file = ""): string[] => /^DNS=(.*)$/m.exec(file)?.[1]?.split(
 /** How many servers in /etc/resolv.conf the C library asks. */
 const LISTED_SERVERS_MAX = 3;
 
-/**
- * Why members cannot be servers of this machine without harm to other names: systemd-resolved treats all its servers as equal.
- */
+/** Why adding the members as servers would break other lookups. systemd-resolved treats all its servers as equivalent. */
 export function obstacle(
   state: ResolverState,
   wanted: readonly string[],
@@ -159,8 +161,8 @@ export function obstacle(
 }
 
 /**
- * Makes the machine's systemd-resolved ask the members for the cluster's names, if it runs there. Returns whether that was a
- * change. Rejects with "resolver-taken" if that would harm other names, which members do not know.
+ * Configures systemd-resolved, if it runs, to query the members for the cluster's zone. Returns whether anything changed.
+ * Rejects with "resolver-taken" if that would break other lookups.
  */
 export async function pointResolver(
   link: ResolverLink,
@@ -189,10 +191,10 @@ export async function pointResolver(
   }
   if (!state.isKeptToLinks) await link.keepToLinks(true);
   const text = resolverFile(names);
-  const isAsking =
+  const isInEffect =
     wanted.every((server) => state.servers.includes(server)) && state.domains.includes(`~${names.zone}`);
   // The connection may have been lost between the file and the restart. A service that has just started has read the file.
-  if (present === text && (isAsking || hasJustStarted)) return false;
+  if (present === text && (isInEffect || hasJustStarted)) return false;
   if (present !== text) await link.writeFiles([{ path: dropIn, text }]);
   await restart(link);
   return true;
@@ -204,8 +206,8 @@ async function restart(link: Pick<MachineLink, "restart">): Promise<void> {
     throw new FlotillaError("resolver-failed", `could not restart ${resolverUnit}: ${result}`);
 }
 
-/** Makes a machine ask the members for names. If that fails, the machine runs its units all the same. */
-export function tellNames(
+/** A failure is only logged, because the machine can run units without the cluster's names. */
+function updateResolver(
   { names, log }: Pick<LeaderContext, "names" | "log">,
   machine: string,
   link: MachineLink,
@@ -230,13 +232,13 @@ declare module "../../core/machine/link.ts" {
 
 export const hooks: ScriptHooks = {
   operations,
-  onReady: ({ context, machineId, link }) => tellNames(context, machineId, link),
+  onReady: ({ context, machineId, link }) => updateResolver(context, machineId, link),
   hostUnits: new Map([
     [
       resolverUnit,
-      // systemd-resolved may be new there, or have got other name servers.
+      // systemd-resolved may have just been installed, or have new name servers.
       (context, link, { active }) => {
-        if (active === "active") tellNames(context, link.inventory.machineId, link, true);
+        if (active === "active") updateResolver(context, link.inventory.machineId, link, true);
       },
     ],
   ]),

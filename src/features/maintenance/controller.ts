@@ -31,12 +31,19 @@ import {
   isLeadersMachine,
   type RebootFacts,
   type RebootTask,
+  rebootObstacle,
   runningJob,
-  whyNotDown,
-  whyNotYet,
+  slotObstacle,
 } from "./decisions.ts";
 import { inhibited } from "./scripts.ts";
-import { isRoundOn, mayLoseData, type RebootTurn } from "./state.ts";
+import { isRollingRebootOn, mayLoseData, type RebootSlot } from "./state.ts";
+
+declare module "../../core/leader/leader.ts" {
+  interface Leader {
+    readonly drains: Drains;
+    readonly reboots: Reboots;
+  }
+}
 
 /** Longest wait for the move of one group before the next one begins, in milliseconds. */
 const MOVE_MS_MAX = 120_000;
@@ -55,19 +62,19 @@ export interface DrainProgress {
   readonly left: number;
   /** The unit whose group is being moved away. */
   readonly moving: string | null;
-  /** Units that stay for now, and why. */
+  /** The units that cannot move at present, with the reasons. */
   readonly stuck: readonly { readonly unit: string; readonly reason: string }[];
 }
 
 /**
- * Moves all units of machines that are drained, or about to reboot, to others: one group after another, by planned moves. The
- * state says which machines these are, so the next leader goes on with it.
+ * Moves the units off machines that are drained or about to reboot, one group at a time. These machines are recorded in the
+ * replicated state, so the next leader can continue.
  */
-export interface Drains {
+interface Drains {
   changed(changes: { readonly units: Iterable<string>; readonly machines: ReadonlySet<string> }): void;
-  /** Tries all units of the machine again, also those that came back. */
+  /** Retries all units of the machine, including those that were moved back. */
   retry(machine: string): void;
-  /** Undefined: it is neither drained nor about to reboot. */
+  /** Returns undefined if the machine is neither drained nor about to reboot. */
   progress(machine: string): DrainProgress | undefined;
   end(): void;
 }
@@ -84,9 +91,9 @@ interface Stuck {
   readonly untilMs: number;
 }
 
-export function createDrains(context: Leader): Drains {
+function createDrains(context: Leader): Drains {
   const { view, clock, propose, log, plannedMoves, watchers } = context;
-  const over = new AbortController();
+  const term = new AbortController();
   const stuck = new Map<string, Stuck>();
   let current: Departing | undefined;
   /** The machines of units whose move outlasted MOVE_MS_MAX. A large restore can take hours. */
@@ -102,7 +109,8 @@ export function createDrains(context: Leader): Drains {
           return { unit, machine: machine.id };
     return undefined;
   };
-  const agree = async (command: RequestCommand): Promise<unknown> => resultOf(await propose(command));
+  const proposeRequest = async (command: RequestCommand): Promise<unknown> =>
+    resultOf(await propose(command));
   const moveAway = async (unit: string, machine: string): Promise<void> => {
     const group = view.catalog.group(unit);
     const hold = (reason: string, returned: boolean): void => {
@@ -115,9 +123,13 @@ export function createDrains(context: Leader): Drains {
       const isDrained = view.state.machines.get(machine)?.isDrained;
       const reason = isDrained ? "its machine is drained" : "its machine is about to reboot";
       const acceptsDataLoss = mayLoseData(view.state, machine);
-      const moved = await moveGroup(plannedMoves, { unit, to: undefined, reason, acceptsDataLoss }, agree);
+      const moved = await moveGroup(
+        plannedMoves,
+        { unit, to: undefined, reason, acceptsDataLoss },
+        proposeRequest,
+      );
       const isOver = () => moved.units.every((one) => movingTo(view, one) === undefined);
-      const waiting = { clock, watchers, signal: over.signal };
+      const waiting = { clock, watchers, signal: term.signal };
       const done = await awaitChange(waiting, moved.units, MOVE_MS_MAX, () => isOver() || undefined);
       const where = view.state.machines.get(moved.to)?.address ?? moved.to;
       if (done === undefined) for (const one of moved.units) slow.set(one, machine);
@@ -129,7 +141,7 @@ export function createDrains(context: Leader): Drains {
     }
   };
   const awaitsSwitchover = createSwitchoverWait(context);
-  /** One group moves after the other, so all of them have one key. */
+  /** The queue has a single key, so that only one group moves at a time. */
   const queue = createQueue<Departing>(context, {
     decide: () => {
       const task = next();
@@ -143,11 +155,11 @@ export function createDrains(context: Leader): Drains {
       current = undefined;
     },
   });
-  // It must not run while an entry is being applied.
+  // The queue must not run while a log entry is being applied.
   const begin = () => queueMicrotask(() => queue.look(["drain"]));
 
-  const forget = (isMeant: (unit: string, each: Stuck) => boolean): void => {
-    for (const [unit, each] of stuck) if (isMeant(unit, each)) stuck.delete(unit);
+  const forget = (matches: (unit: string, each: Stuck) => boolean): void => {
+    for (const [unit, each] of stuck) if (matches(unit, each)) stuck.delete(unit);
   };
   begin();
   return {
@@ -180,7 +192,7 @@ export function createDrains(context: Leader): Drains {
       };
     },
     end: () => {
-      over.abort();
+      term.abort();
       queue.end();
     },
   };
@@ -212,39 +224,38 @@ function createSwitchoverWait({
   };
 }
 
-/** A machine as it would be rebooted now. */
-export interface PlannedReboot {
+interface PlannedReboot {
   readonly machine: MachineRecord;
-  /** Why it needs a reboot; undefined: it was not asked, or need not. */
+  /** Why it needs a reboot. Undefined if it does not, or was not asked. */
   readonly need: string | undefined;
 }
 
 /**
- * Reboots machines, one at a time, and gives updaters their turn. The members agree on whose turn it is and who follows, so the
- * next leader goes on with it.
+ * Reboots machines one at a time, and grants the reboot slot to update agents. The slot and the remaining machines are in
+ * the replicated state, so the next leader can continue.
  */
-export interface Reboots extends Part, RebootLocks {
-  /** The machines in the order in which they would go; `isIfNeeded`: without those that need no reboot, as they say. */
+interface Reboots extends Part, RebootLocks {
+  /** The machines in reboot order. With `isIfNeeded`, only those that report that they need a reboot. */
   plan(machines: readonly string[], isIfNeeded: boolean): Promise<readonly PlannedReboot[]>;
-  /** Why a machine must not go down now; undefined: it may. */
+  /** Why a machine cannot reboot now, if there is a reason. */
   obstacle(machine: MachineRecord): string | undefined;
   /** Like `obstacle`, and with the jobs and inhibitor locks that only delay a reboot. */
   waitsFor(machine: MachineRecord): string | undefined;
-  /** How far the machine with the turn is: its units leave, it is away, or it is back and not all is well yet. */
-  stepOf(turn: RebootTurn): "leaving" | "rebooting" | "settling";
+  /** The state of the machine that holds the slot. decisions.ts describes the states. */
+  stepOf(slot: RebootSlot): "leaving" | "rebooting" | "settling";
 }
 
-/** How often a reboot is looked after, in milliseconds: nothing tells when a member has caught up or a unit cannot move. */
-const LOOK_MS = 500;
+/** Reboots are polled, because there is no notification when a member has caught up or a unit cannot move. */
+const POLL_MS = 500;
 
-export function createReboots(context: Leader): Reboots {
+function createReboots(context: Leader): Reboots {
   const { view, clock, propose, controllers, situation, log, consensus, drains } = context;
   const { state } = view;
-  let sent: RebootTurn | undefined;
-  let blocked: { readonly turn: RebootTurn; readonly sinceMs: number } | undefined;
+  let sent: RebootSlot | undefined;
+  let blocked: { readonly slot: RebootSlot; readonly sinceMs: number } | undefined;
   let cancel: (() => void) | undefined;
 
-  const wasSent = ({ machine, bootId }: RebootTurn) => sent?.machine === machine && sent.bootId === bootId;
+  const wasSent = ({ machine, bootId }: RebootSlot) => sent?.machine === machine && sent.bootId === bootId;
   const facts = (): RebootFacts => ({
     voters: context.voters().map((member) => ({
       id: member.id,
@@ -257,14 +268,14 @@ export function createReboots(context: Leader): Reboots {
     wasSent,
   });
   const perform = async (task: RebootTask): Promise<void> => {
-    if (task.do === "agree") return void resultOf(await propose(task.command));
+    if (task.do === "propose") return void resultOf(await propose(task.command));
     if (task.do === "hand-over") return context.handOver();
-    const { machine, bootId } = task.turn;
+    const { machine, bootId } = task.slot;
     const { link } = controllers.get(machine) ?? {};
     if (!link) throw new FlotillaError("machine-away", "the machine is not connected", { at: machine });
     const refusal = await link.reboot(bootId);
     if (refusal?.includes(inhibited)) {
-      if (blocked?.turn !== task.turn) blocked = { turn: task.turn, sinceMs: clock.now() };
+      if (blocked?.slot !== task.slot) blocked = { slot: task.slot, sinceMs: clock.now() };
       // The queue retries a failed task.
       if (clock.now() - blocked.sinceMs < BUSY_MS_MAX)
         throw new FlotillaError("not-well", inhibited, { at: machine });
@@ -274,7 +285,7 @@ export function createReboots(context: Leader): Reboots {
       const reason = `machine ${machine} refused to reboot: ${refusal}`;
       return void resultOf(await propose({ kind: "reboots-stopped", reason }));
     }
-    sent = task.turn;
+    sent = task.slot;
     log("notice", "rebooting the machine", { machine });
   };
   const queue = createQueue<RebootTask>(context, {
@@ -282,21 +293,21 @@ export function createReboots(context: Leader): Reboots {
     perform: (_, task) => perform(task),
   });
   const look = (): void => {
-    if (cancel || (!state.rebootTurn && !isRoundOn(state))) return;
-    cancel = clock.after(LOOK_MS, () => {
+    if (cancel || (!state.rebootTurn && !isRollingRebootOn(state))) return;
+    cancel = clock.after(POLL_MS, () => {
       cancel = undefined;
       queue.look(["reboots"]);
       look();
     });
   };
-  const obstacle = (machine: MachineRecord) => whyNotDown(situation(), facts(), machine);
+  const obstacle = (machine: MachineRecord) => rebootObstacle(situation(), facts(), machine);
   const waitsFor = (machine: MachineRecord) =>
     obstacle(machine) ??
     runningJob(situation(), machine) ??
-    (blocked?.turn === state.rebootTurn ? inhibited : undefined);
+    (blocked?.slot === state.rebootTurn ? inhibited : undefined);
   look();
   return {
-    ...createRebootLocks(context, waitsFor, (turn) => whyNotYet(situation(), facts(), turn)),
+    ...createRebootLocks(context, waitsFor, (slot) => slotObstacle(situation(), facts(), slot)),
     plan: async (ids, isIfNeeded) => {
       const machines = ids.flatMap((id) => state.machines.get(id) ?? []);
       const planned = await Promise.all(
@@ -311,10 +322,10 @@ export function createReboots(context: Leader): Reboots {
       );
       return inRebootOrder(planned.filter(({ need }) => !isIfNeeded || need !== undefined));
     },
-    stepOf: (turn) => {
-      const machine = state.machines.get(turn.machine);
-      if (machine?.bootId !== turn.bootId) return "settling";
-      return machine.status !== "up" || wasSent(turn) ? "rebooting" : "leaving";
+    stepOf: (slot) => {
+      const machine = state.machines.get(slot.machine);
+      if (machine?.bootId !== slot.bootId) return "settling";
+      return machine.status !== "up" || wasSent(slot) ? "rebooting" : "leaving";
     },
     obstacle,
     waitsFor,
@@ -338,39 +349,38 @@ async function needOf({ controllers }: LeaderContext, machine: MachineRecord): P
   );
 }
 
-/** Turns for updaters, which reboot their machines themselves. */
-export interface RebootLocks {
+/** The reboot slot as update agents use it. They reboot their machines themselves. */
+interface RebootLocks {
   /**
-   * Gives the machine the turn, and resolves once its units have left it. Rejects with "reboot-turn-taken", "not-well" or, while
-   * its units still leave, "units-moving": asked again, it goes on where it was.
+   * Grants the slot, and resolves once the machine is drained. Rejects with "reboot-turn-taken", "not-well" or, while units
+   * are still moving, "units-moving". A repeated call continues to wait.
    */
   lock(machine: MachineRecord): Promise<void>;
-  /** Takes the turn back if the machine's updater has it. */
+  /** Releases the slot if the machine's update agent holds it. */
   unlock(machine: MachineRecord): Promise<void>;
 }
 
-/** How long an updater waits for its answer, in milliseconds. */
+/** How long the request of an update agent is held open. */
 const ANSWER_MS_MAX = 20_000;
 const LOCK_POLL_MS = 200;
 
-/** `whyNotYet`: why the machine with the turn must not go down yet; undefined: it may. */
 function createRebootLocks(
   { view: { state }, clock, propose }: LeaderContext,
   obstacle: (machine: MachineRecord) => string | undefined,
-  whyNotYet: (turn: RebootTurn) => string | undefined,
+  slotObstacle: (slot: RebootSlot) => string | undefined,
 ): RebootLocks {
   const own = ({ id }: MachineRecord) =>
     state.rebootTurn?.isLock && state.rebootTurn.machine === id ? state.rebootTurn : undefined;
   const take = async (machine: MachineRecord): Promise<void> => {
-    const { rebootTurn: turn } = state;
-    if (turn || isRoundOn(state)) {
-      const who = turn
-        ? `machine ${turn.machine} holds the reboot slot`
+    const { rebootTurn: slot } = state;
+    if (slot || isRollingRebootOn(state)) {
+      const who = slot
+        ? `machine ${slot.machine} holds the reboot slot`
         : "a rolling reboot is already in progress";
       throw new FlotillaError("reboot-turn-taken", who);
     }
-    const trouble = obstacle(machine);
-    if (trouble !== undefined) throw new FlotillaError("not-well", `cannot reboot a machine now: ${trouble}`);
+    const problem = obstacle(machine);
+    if (problem !== undefined) throw new FlotillaError("not-well", `cannot reboot a machine now: ${problem}`);
     const { id, bootId } = machine;
     resultOf(await propose({ kind: "reboot-turn", machine: id, bootId: bootId ?? "", isLock: true }));
   };
@@ -379,12 +389,12 @@ function createRebootLocks(
       if (own(machine)?.bootId !== machine.bootId) await take(machine);
       const giveUpAtMs = clock.now() + ANSWER_MS_MAX;
       for (;;) {
-        const turn = own(machine);
-        if (!turn) {
+        const slot = own(machine);
+        if (!slot) {
           const stop = state.events.findLast(({ kind }) => kind === "reboots-stopped");
           throw new FlotillaError("not-well", stop ? worded(stop).message : "the reboot slot was revoked");
         }
-        const why = whyNotYet(turn);
+        const why = slotObstacle(slot);
         if (why === undefined) return;
         if (clock.now() >= giveUpAtMs)
           throw new FlotillaError("units-moving", `the machine holds the reboot slot, but must wait: ${why}`);
@@ -392,17 +402,10 @@ function createRebootLocks(
       }
     },
     unlock: async (machine) => {
-      const turn = own(machine);
-      if (turn) resultOf(await propose({ kind: "reboot-over", machine: turn.machine, bootId: turn.bootId }));
+      const slot = own(machine);
+      if (slot) resultOf(await propose({ kind: "reboot-over", machine: slot.machine, bootId: slot.bootId }));
     },
   };
-}
-
-declare module "../../core/leader/leader.ts" {
-  interface Leader {
-    readonly drains: Drains;
-    readonly reboots: Reboots;
-  }
 }
 
 export const hooks: ControllerHooks = {

@@ -13,16 +13,25 @@ import type { View } from "../../core/schedule/view.ts";
 import { isWanted, movingTo } from "../../core/schedule/wanted.ts";
 import { describeStatus } from "../../core/unit/status.ts";
 import type { DrainProgress } from "./controller.ts";
-import { isRoundOn, type RebootTurn } from "./state.ts";
+import { isRollingRebootOn, type RebootSlot } from "./state.ts";
 
-/** What decisions about reboots read beside the situation. */
+/*
+ * The state machine of a reboot. A machine passes through these states while it holds the reboot slot:
+ *
+ *   leaving --> rebooting --> settling --> the slot is free for the next machine
+ *
+ * leaving: its units are moving away. rebooting: it has been told to reboot, or is down. settling: it has a new boot ID, and
+ * the cluster is not healthy yet. In every state, a problem that persists stops the rolling reboot.
+ */
+
+/** The inputs of decisions about reboots, in addition to the situation. */
 export interface RebootFacts {
   readonly voters: readonly Voter[];
   readonly checks: Checks;
-  /** How far the units of a machine have left it; undefined: they do not leave. */
+  /** The progress of a machine's drain, or undefined if it is not being drained. */
   drainOf(machine: string): DrainProgress | undefined;
-  /** Whether this leader has sent the machine into its reboot. */
-  wasSent(turn: RebootTurn): boolean;
+  /** Whether this leader has told the machine to reboot. */
+  wasSent(slot: RebootSlot): boolean;
 }
 
 /** A member with a vote. */
@@ -35,85 +44,85 @@ export interface Voter {
 }
 
 export type RebootTask =
-  | { readonly do: "agree"; readonly command: Decision }
-  /** Another member leads before this one's machine goes down. */
+  | { readonly do: "propose"; readonly command: Decision }
+  /** Transfers leadership before the leader's own machine reboots. */
   | { readonly do: "hand-over" }
-  | { readonly do: "reboot"; readonly turn: RebootTurn };
+  | { readonly do: "reboot"; readonly slot: RebootSlot };
 
-/** How long the cluster may take to be well before a machine goes down, in milliseconds. */
-const CALM_MS_MAX = 120_000;
-/** How long units that no machine takes may hold up a reboot, in milliseconds. A refusal may be over in a moment. */
+/** How long a reboot waits for the cluster to become healthy. */
+const HEALTHY_MS_MAX = 120_000;
+/** How long a reboot waits for units that no machine can take. A refusal can be transient. */
 const STUCK_MS_MAX = 5_000;
-/** How long a machine may take from its reboot until all is well again, in milliseconds. Large servers test their memory first. */
-const BACK_MS_MAX = 900_000;
+/** How long the cluster may take to become healthy after a reboot. Large servers test their memory first. */
+const RECOVERY_MS_MAX = 900_000;
 /** How long a reboot waits for a job or an inhibitor lock, in milliseconds. */
 export const BUSY_MS_MAX = 3_600_000;
 
-/** The next step of the machine that has the turn, or the turn of the next machine. The first trouble that lasts stops all. */
+/** Decides the next step of the machine that holds the slot, or grants the slot to the next machine. */
 export function decideReboot(now: Situation, facts: RebootFacts): Verdict<RebootTask> {
   const { state } = now.view;
-  const { rebootTurn: turn, rebootRound: round } = state;
-  if (turn) return followTurn(now, facts, turn);
-  const next = isRoundOn(state) ? round?.left[0] : undefined;
+  const { rebootTurn: slot, rebootRound: round } = state;
+  if (slot) return decideWithSlot(now, facts, slot);
+  const next = isRollingRebootOn(state) ? round?.left[0] : undefined;
   if (!next) return {};
   const machine = state.machines.get(next.machine);
   if (!machine) return stop(`machine ${next.machine} was removed`);
-  // Somebody else has rebooted it meanwhile.
+  // The machine has been rebooted by other means.
   if (machine.bootId !== next.bootId && machine.status === "up")
-    return agree({ kind: "reboot-over", machine: next.machine, bootId: next.bootId });
+    return propose({ kind: "reboot-over", machine: next.machine, bootId: next.bootId });
   const job = state.rebootRound?.mayInterrupt ? undefined : runningJob(now, machine);
   if (job !== undefined) return { ...stop(job), holdMs: BUSY_MS_MAX };
-  const trouble = whyNotDown(now, facts, machine);
-  if (trouble !== undefined) return { ...stop(trouble), holdMs: CALM_MS_MAX };
+  const problem = rebootObstacle(now, facts, machine);
+  if (problem !== undefined) return { ...stop(problem), holdMs: HEALTHY_MS_MAX };
   if (isLeadersMachine(facts, machine)) return { task: { do: "hand-over" } };
-  return agree({ kind: "reboot-turn", machine: next.machine, bootId: next.bootId, isLock: false });
+  return propose({ kind: "reboot-turn", machine: next.machine, bootId: next.bootId, isLock: false });
 }
 
-function followTurn(now: Situation, facts: RebootFacts, turn: RebootTurn): Verdict<RebootTask> {
+function decideWithSlot(now: Situation, facts: RebootFacts, slot: RebootSlot): Verdict<RebootTask> {
   const { state } = now.view;
-  const machine = state.machines.get(turn.machine);
-  if (!machine) return stop(`machine ${turn.machine} was removed`);
-  if (machine.bootId !== turn.bootId) {
-    const trouble = troubleIn(now, facts);
-    if (trouble === undefined)
-      return agree({ kind: "reboot-over", machine: turn.machine, bootId: turn.bootId });
-    return { ...stop(`after the reboot of machine ${machine.id}: ${trouble}`), holdMs: BACK_MS_MAX };
+  const machine = state.machines.get(slot.machine);
+  if (!machine) return stop(`machine ${slot.machine} was removed`);
+  if (machine.bootId !== slot.bootId) {
+    const problem = clusterProblem(now, facts);
+    if (problem === undefined)
+      return propose({ kind: "reboot-over", machine: slot.machine, bootId: slot.bootId });
+    return { ...stop(`after the reboot of machine ${machine.id}: ${problem}`), holdMs: RECOVERY_MS_MAX };
   }
-  if (machine.status !== "up" || facts.wasSent(turn))
-    return { ...stop(`machine ${machine.id} did not come back after its reboot`), holdMs: BACK_MS_MAX };
-  // An updater's turn begins without that.
+  if (machine.status !== "up" || facts.wasSent(slot))
+    return { ...stop(`machine ${machine.id} did not come back after its reboot`), holdMs: RECOVERY_MS_MAX };
+  // An update agent gets the slot without a prior transfer of leadership.
   if (isLeadersMachine(facts, machine)) return { task: { do: "hand-over" } };
   const drain = facts.drainOf(machine.id);
   if (drain && drain.left > 0) {
     const [stuck] = drain.stuck;
     if (!stuck || drain.moving !== null || drain.stuck.length < drain.left) return {};
-    if (turn.isLock || !state.rebootRound?.mayInterrupt)
+    if (slot.isLock || !state.rebootRound?.mayInterrupt)
       return {
         ...stop(`cannot move ${stuck.unit} off machine ${machine.id}: ${stuck.reason}`),
         holdMs: STUCK_MS_MAX,
       };
   }
-  const trouble = whyNotDown(now, facts, machine);
-  if (trouble !== undefined) return { ...stop(trouble), holdMs: CALM_MS_MAX };
-  return turn.isLock ? {} : { task: { do: "reboot", turn } };
+  const problem = rebootObstacle(now, facts, machine);
+  if (problem !== undefined) return { ...stop(problem), holdMs: HEALTHY_MS_MAX };
+  return slot.isLock ? {} : { task: { do: "reboot", slot } };
 }
 
 export const isLeadersMachine = ({ voters }: RebootFacts, { address }: MachineRecord): boolean =>
   voters.some(({ isLeader, host }) => isLeader && host === address);
 
-const agree = (command: Decision): Verdict<RebootTask> => ({ task: { do: "agree", command } });
-const stop = (reason: string): Verdict<RebootTask> => agree({ kind: "reboots-stopped", reason });
+const propose = (command: Decision): Verdict<RebootTask> => ({ task: { do: "propose", command } });
+const stop = (reason: string): Verdict<RebootTask> => propose({ kind: "reboots-stopped", reason });
 
-/** Why the machine with the turn must not go down yet, although it may later; undefined: it may. */
-export function whyNotYet(
+/** Why the machine that holds the slot cannot reboot yet, if there is a reason. */
+export function slotObstacle(
   now: Situation,
   facts: RebootFacts,
-  { machine: id }: RebootTurn,
+  { machine: id }: RebootSlot,
 ): string | undefined {
   const machine = now.view.state.machines.get(id);
   if (!machine || isLeadersMachine(facts, machine)) return "leadership must move to another member first";
   const left = facts.drainOf(id)?.left ?? 0;
-  return left > 0 ? `units still on the machine: ${left}` : whyNotDown(now, facts, machine);
+  return left > 0 ? `units still on the machine: ${left}` : rebootObstacle(now, facts, machine);
 }
 
 /** Describes a timer's job that a drain of the machine would abort. Backups do not count: a move makes its own. */
@@ -122,25 +131,29 @@ export function runningJob({ view, machines }: Situation, { id }: MachineRecord)
   const observed = machines.get(id)?.units;
   const job = [...(observed?.units() ?? [])].find((unit) => {
     const { active, sub = "" } = observed?.of(unit).state ?? {};
-    const isAtWork = sub === "running" || (active === "activating" && !sub.startsWith("auto-restart"));
-    if (!isAtWork || state.units.get(unit)?.desired === "launched" || catalog.get(unit)?.flotilla.backup)
+    const isActive = sub === "running" || (active === "activating" && !sub.startsWith("auto-restart"));
+    if (!isActive || state.units.get(unit)?.desired === "launched" || catalog.get(unit)?.flotilla.backup)
       return false;
     return [...catalog.wanters(unit)].some((other) => other.endsWith(".timer"));
   });
   return job && `job ${job} is still running on machine ${id}`;
 }
 
-/** Why a machine must not go down now; undefined: it may. */
-export function whyNotDown(now: Situation, facts: RebootFacts, machine: MachineRecord): string | undefined {
+/** Why a machine cannot reboot now, if there is a reason. */
+export function rebootObstacle(
+  now: Situation,
+  facts: RebootFacts,
+  machine: MachineRecord,
+): string | undefined {
   const others = facts.voters.filter(({ host }) => host !== machine.address);
   const needed = Math.floor(facts.voters.length / 2) + 1;
   if (others.length < facts.voters.length && others.length < needed)
     return `the cluster would lose quorum without the member on machine ${machine.id}`;
-  return troubleIn(now, facts);
+  return clusterProblem(now, facts);
 }
 
-/** What is not as it should be anywhere in the cluster; undefined: all is well. */
-function troubleIn(now: Situation, facts: RebootFacts): string | undefined {
+/** The first problem of any member, machine or unit, or undefined if the cluster is healthy. */
+function clusterProblem(now: Situation, facts: RebootFacts): string | undefined {
   const { state } = now.view;
   const member = facts.voters.find(({ status }) => status !== "up");
   if (member) return `member ${member.id} is ${member.status}`;
@@ -149,25 +162,25 @@ function troubleIn(now: Situation, facts: RebootFacts): string | undefined {
     if (now.machines.get(id)?.phase !== "ready") return `machine ${id} is not connected`;
   }
   for (const unit of state.units.keys()) {
-    const trouble = troubleOf(now, facts, unit);
-    if (trouble !== undefined) return `${unit} ${trouble}`;
+    const problem = unitProblem(now, facts, unit);
+    if (problem !== undefined) return `${unit} ${problem}`;
   }
   return undefined;
 }
 
-function troubleOf(now: Situation, { checks }: RebootFacts, name: string): string | undefined {
+function unitProblem(now: Situation, { checks }: RebootFacts, name: string): string | undefined {
   const { state, catalog } = now.view;
   const unit = catalog.get(name);
   if (state.units.get(name)?.desired !== "launched" || !unit || unit.isTemplate) return undefined;
-  if (unit.fleet.isGlobal) return troubleOfCopies(now, checks, name);
+  if (unit.fleet.isGlobal) return globalUnitProblem(now, checks, name);
   const status = statusOn(now, name, state.placements.get(name)?.machine, checks);
   if (status.code === "done") return undefined;
   if (movingTo(now.view, name) !== undefined) return "is being moved";
   return status.state === "ready" ? undefined : describeStatus(status);
 }
 
-/** A global unit may end well, or run only where another one needs it. */
-function troubleOfCopies(now: Situation, checks: Checks, name: string): string | undefined {
+/** A global unit may exit successfully, or run only where another unit needs it. */
+function globalUnitProblem(now: Situation, checks: Checks, name: string): string | undefined {
   for (const machine of now.view.state.machines.values()) {
     if (!isGlobalLoadedOn(now.view, name, machine)) continue;
     const status = statusOn(now, name, machine.id, checks);
@@ -177,16 +190,16 @@ function troubleOfCopies(now: Situation, checks: Checks, name: string): string |
   return undefined;
 }
 
-/** A machine that is to be rebooted, and what decides when. */
+/** The properties of a machine that determine its position in a rolling reboot. */
 interface RebootCandidate {
   readonly id: string;
   readonly hasLeader: boolean;
   readonly hasPrimary?: boolean;
-  /** How many of its units must never run twice: they are down while they move. */
+  /** The number of its exclusive units, which are down while they move. */
   readonly exclusive: number;
 }
 
-/** Those with a primary, or with the most exclusive units, come last, when others are ready to keep them, so that these move least often. */
+/** Machines with a primary or with many exclusive units come last. Their units then move to rebooted machines, and only once. */
 export const inRebootOrder = <Each extends RebootCandidate>(candidates: readonly Each[]): Each[] =>
   [...candidates].sort(
     (a, b) =>
@@ -195,6 +208,8 @@ export const inRebootOrder = <Each extends RebootCandidate>(candidates: readonly
       Number(a.hasLeader) - Number(b.hasLeader) ||
       (a.id < b.id ? -1 : 1),
   );
+
+// Rebalancing
 
 /** One move of a whole group that makes the cluster more even. */
 export interface Relocation {
@@ -205,10 +220,9 @@ export interface Relocation {
 }
 
 /**
- * Which groups to move so that the machines are used evenly: first the instances of templates are spread, then each machine
- * gets about as many. Every move is allowed at its turn, and is a strict improvement. Each group moves at most once, and at
- * most `max` groups move. `canMove` tells whether a machine can be reached now. The plan is for the cluster as it is when
- * the first piece begins. The groups of `pinned` units stay where they are.
+ * Plans moves that first spread the instances of templates, and then even out the number of units per machine. Each move is
+ * valid after the preceding ones, and is a strict improvement. At most `max` groups move, each at most once, and none with a
+ * `pinned` unit. `canMove` tells whether a machine is reachable. The plan is based on the state when the generator starts.
  */
 export function* planRebalance(
   view: View,
@@ -219,18 +233,18 @@ export function* planRebalance(
   const machines = [...view.state.machines.values()].filter(
     (machine) => machine.status === "up" && !machine.isRemoving && canMove(machine),
   );
-  const { view: trial } = yield* draftOf(view);
-  const keys = spreadKeys(trial);
-  const groups = yield* movableGroups(trial, machines, keys);
+  const { view: draft } = yield* draftOf(view);
+  const keys = spreadKeys(draft);
+  const groups = yield* movableGroups(draft, machines, keys);
   for (const group of groups) if (group.units.some((unit) => pinned.has(unit))) groups.delete(group);
   const refused: Refused = new Map();
   const plan: Relocation[] = [];
   while (plan.length < max) {
-    const best = yield* bestOf({ trial, machines, keys, groups, refused });
+    const best = yield* bestOf({ draft, machines, keys, groups, refused });
     if (!best) return plan;
     const { group, to } = best;
     const relocation = { units: group.units, from: group.from.id, to: to.id, reason: best.reason };
-    perform(trial, relocation);
+    perform(draft, relocation);
     groups.delete(group);
     // What other machines refuse does not depend on what is on these two.
     for (const { id } of [group.from, to]) refused.delete(id);
@@ -256,13 +270,13 @@ function spreadKeys({ state, catalog }: View): SpreadKeys {
 const domainOf = (key: string | null, { id, metadata }: MachineRecord): string | undefined =>
   key === null ? id : metadata[key];
 
-function perform(trial: View, { units, to }: Relocation): void {
-  const bootId = trial.state.machines.get(to)?.bootId ?? "";
+function perform(draft: View, { units, to }: Relocation): void {
+  const bootId = draft.state.machines.get(to)?.bootId ?? "";
   for (const unit of units) {
-    const placement = trial.state.placements.get(unit);
-    if (placement) trial.state.placements.set(unit, { ...placement, machine: to, bootId });
+    const placement = draft.state.placements.get(unit);
+    if (placement) draft.state.placements.set(unit, { ...placement, machine: to, bootId });
   }
-  trial.update(units);
+  draft.update(units);
 }
 
 /** A whole group that is on one machine and is not about to move. */
@@ -281,19 +295,19 @@ interface Share {
 
 /** The groups on these machines that can move, sorted by the name of their first unit. */
 function* movableGroups(
-  trial: View,
+  draft: View,
   machines: readonly MachineRecord[],
   keys: SpreadKeys,
 ): InPieces<Set<Group>> {
   const groups = new Map<string, Group>();
   for (const from of machines) {
     const seen = new Set<string>();
-    for (const unit of trial.placedOn(from.id)) {
-      if (seen.has(unit) || !trial.state.units.has(unit)) continue;
-      const group = trial.catalog.group(unit);
+    for (const unit of draft.placedOn(from.id)) {
+      if (seen.has(unit) || !draft.state.units.has(unit)) continue;
+      const group = draft.catalog.group(unit);
       for (const one of group) seen.add(one);
-      const units = group.filter((one) => trial.state.placements.has(one));
-      if (isMovable(trial, units))
+      const units = group.filter((one) => draft.state.placements.has(one));
+      if (isMovable(draft, units))
         groups.set(units[0] ?? unit, { units, from, shares: sharesOf(units, keys) });
       yield;
     }
@@ -301,10 +315,10 @@ function* movableGroups(
   return new Set([...groups.keys()].sort().flatMap((first) => groups.get(first) ?? []));
 }
 
-const isMovable = (trial: View, units: readonly string[]): boolean =>
-  heldBy(trial, units).length === 1 &&
-  !units.some((one) => trial.state.moves.has(one) || trial.preparing.has(one)) &&
-  units.every((one) => isWanted(trial, one));
+const isMovable = (draft: View, units: readonly string[]): boolean =>
+  heldBy(draft, units).length === 1 &&
+  !units.some((one) => draft.state.moves.has(one) || draft.preparing.has(one)) &&
+  units.every((one) => isWanted(draft, one));
 
 function sharesOf(units: readonly string[], keys: SpreadKeys): Share[] {
   const counts = new Map<string, number>();
@@ -320,7 +334,7 @@ function sharesOf(units: readonly string[], keys: SpreadKeys): Share[] {
 type Refused = Map<string, Set<Group>>;
 
 interface Search {
-  readonly trial: View;
+  readonly draft: View;
   readonly machines: readonly MachineRecord[];
   readonly keys: SpreadKeys;
   readonly groups: ReadonlySet<Group>;
@@ -337,35 +351,34 @@ interface Candidate {
 }
 
 /**
- * The move that improves most. Of equal moves the first one counts: groups are sorted by name, machines by load and then by
- * id. To check whether a move is allowed takes far longer than to compute its gain, so that only moves are checked which
- * would be better than the best one so far.
+ * Finds the move with the greatest gain. Ties go to the first one: groups are sorted by name, and machines by load and ID.
+ * Checking the constraints costs far more than computing the gain, so only moves that beat the best one so far are checked.
  */
-function* bestOf(now: Search): InPieces<(Candidate & { readonly reason: string }) | undefined> {
-  const { trial, machines, groups } = now;
-  const loadOf = ({ id }: MachineRecord) => trial.placedOn(id).size;
+function* bestOf(search: Search): InPieces<(Candidate & { readonly reason: string }) | undefined> {
+  const { draft, machines, groups } = search;
+  const loadOf = ({ id }: MachineRecord) => draft.placedOn(id).size;
   const byLoad = [...machines].sort((a, b) => loadOf(a) - loadOf(b) || (a.id < b.id ? -1 : 1));
-  const spread = spreadOf(now);
+  const spread = spreadOf(search);
   let best: Candidate | undefined;
   for (const group of groups) {
     yield;
     for (const to of byLoad) {
-      const gain = gainOf(trial, spread, group, to);
+      const gain = gainOf(draft, spread, group, to);
       if (isLess(gain, best?.gain ?? [0, 0])) {
-        if (!isRefused(now, group, to)) best = { group, to, gain };
+        if (!isRefused(search, group, to)) best = { group, to, gain };
         yield;
       } else if (group.shares.length === 0) break; // The next machines have no fewer units.
     }
   }
-  return best && { ...best, reason: reasonOf(trial, spread, best) };
+  return best && { ...best, reason: reasonOf(draft, spread, best) };
 }
 
 const isLess = (a: Gain, b: Gain): boolean => a[0] < b[0] || (a[0] === b[0] && a[1] < b[1]);
 
-function isRefused({ trial, refused }: Search, group: Group, to: MachineRecord): boolean {
+function isRefused({ draft, refused }: Search, group: Group, to: MachineRecord): boolean {
   const there = refused.get(to.id) ?? new Set();
   if (there.has(group)) return true;
-  if (refusals(trial, group.units, to).length === 0) return false;
+  if (refusals(draft, group.units, to).length === 0) return false;
   refused.set(to.id, there.add(group));
   return true;
 }
@@ -373,21 +386,21 @@ function isRefused({ trial, refused }: Search, group: Group, to: MachineRecord):
 /** How many instances of a template are where its key has the same value as on a machine. */
 type Spread = (share: Share, machine: MachineRecord) => number;
 
-function spreadOf({ trial, keys }: Search): Spread {
+function spreadOf({ draft, keys }: Search): Spread {
   const counts = new Map<string, Map<string | undefined, number>>();
   for (const [template, key] of keys) {
     const byValue = new Map<string | undefined, number>();
-    for (const machine of trial.state.machines.values()) {
+    for (const machine of draft.state.machines.values()) {
       const value = domainOf(key, machine);
-      byValue.set(value, (byValue.get(value) ?? 0) + trial.tally.instances(template, machine.id));
+      byValue.set(value, (byValue.get(value) ?? 0) + draft.tally.instances(template, machine.id));
     }
     counts.set(template, byValue);
   }
   return ({ template, key }, machine) => counts.get(template)?.get(domainOf(key, machine)) ?? 0;
 }
 
-function gainOf(trial: View, spread: Spread, { units, from, shares }: Group, to: MachineRecord): Gain {
-  const [here, there] = [trial.placedOn(from.id).size, trial.placedOn(to.id).size];
+function gainOf(draft: View, spread: Spread, { units, from, shares }: Group, to: MachineRecord): Gain {
+  const [here, there] = [draft.placedOn(from.id).size, draft.placedOn(to.id).size];
   let change = 0;
   for (const share of shares)
     if (isApart(share, from, to))
@@ -398,10 +411,10 @@ function gainOf(trial: View, spread: Spread, { units, from, shares }: Group, to:
 const isApart = ({ key }: Share, from: MachineRecord, to: MachineRecord): boolean =>
   domainOf(key, from) !== domainOf(key, to);
 
-function reasonOf(trial: View, spread: Spread, { group: { from, shares }, to, gain }: Candidate): string {
+function reasonOf(draft: View, spread: Spread, { group: { from, shares }, to, gain }: Candidate): string {
   const share = gain[0] < 0 ? shares.findLast((one) => isApart(one, from, to)) : undefined;
   if (!share || (share.key === null && gain[1] < 0)) {
-    const [here, there] = [trial.placedOn(from.id).size, trial.placedOn(to.id).size];
+    const [here, there] = [draft.placedOn(from.id).size, draft.placedOn(to.id).size];
     return `${callByAddress(from)} has ${here} units and ${callByAddress(to)} has ${there}`;
   }
   const { template, key } = share;

@@ -5,7 +5,7 @@ import { proposeInTurn, type RequestContext } from "../../core/leader/requests/r
 import { FlotillaError } from "../../util/error.ts";
 import { lossesOfMove, refuseLosses } from "../datasets/decisions/placement.ts";
 
-/** Reboots machines one after the other, in this order. Rejects with "not-well" if something is in the way already. */
+/** Reboots the machines one at a time, in this order. Rejects with "not-well" if one of them cannot reboot now. */
 export const rebootMachines = (
   { leader }: RequestContext,
   machines: readonly string[],
@@ -15,11 +15,11 @@ export const rebootMachines = (
 ): Promise<void> =>
   proposeInTurn(leader, key, () => rebootCommand(leader, machines, mayInterrupt, key, acceptsDataLoss));
 
-/** No other machine follows the present one. */
+/** A reboot that has begun is completed. */
 export const cancelReboots = ({ leader }: RequestContext, key: string): Promise<void> =>
   proposeInTurn(leader, key, () => ({ kind: "cancel-reboots" }));
 
-/** Says at once what would stop the reboots: a person should not have to wait for that. */
+/** Checks for obstacles in advance, so that the operator does not have to wait for the failure. */
 function rebootCommand(
   { view, reboots }: Leader,
   ids: readonly string[],
@@ -31,7 +31,7 @@ function rebootCommand(
   const machines = ids.map((id) => {
     const machine = state.machines.get(id);
     if (!machine) throw new FlotillaError("machine-not-found", `no such machine: ${id}`);
-    // Sent again, the request gets its first answer, whatever is under way by now.
+    // A retry gets the stored answer, regardless of the current state.
     const obstacle = state.answers.has(key) ? undefined : reboots.obstacle(machine);
     if (obstacle === undefined) return { machine: id, bootId: machine.bootId ?? "" };
     throw new FlotillaError("not-well", `cannot reboot a machine now: ${obstacle}`, {

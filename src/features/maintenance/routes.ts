@@ -33,9 +33,9 @@ import { describeError, FlotillaError } from "../../util/error.ts";
 import { lossesOfMove } from "../datasets/decisions/placement.ts";
 import { planRebalance } from "./decisions.ts";
 import { cancelReboots, rebootMachines } from "./requests.ts";
-import { isRoundOn } from "./state.ts";
+import { isRollingRebootOn } from "./state.ts";
 
-/** Most moves in one plan. For each of them the leader examines all groups. */
+/** The maximum number of moves in one plan. The leader examines all groups for each move. */
 const maxMoves = 100;
 
 const rebalanceQuery = z.object({
@@ -70,7 +70,7 @@ export const rebalanceAnswer = z.strictObject({
 });
 export type RebalanceAnswer = Of<typeof rebalanceAnswer>;
 
-export const rebalanceRoutes = [
+const rebalanceRoutes = [
   route("GET /v1/rebalance", "read", {
     summary: "Plan moves that would balance the machines, without moving anything",
     query: rebalanceQuery,
@@ -176,7 +176,7 @@ const rebootsAnswer = z.strictObject({
 export type RebootPlanAnswer = Of<typeof rebootPlanAnswer>;
 export type RebootsAnswer = Of<typeof rebootsAnswer>;
 
-export const rebootRoutes = [
+const rebootRoutes = [
   route("GET /v1/reboots", "read", {
     summary: "Get the holder of the reboot slot and the progress of the rolling reboot",
     answer: rebootsAnswer,
@@ -220,7 +220,7 @@ export const rebootRoutes = [
   }),
 ];
 
-/** A reason with the names of machines before their ids. */
+/** Adds the names of machines to the IDs in a message. */
 const named = ({ leader }: Leading, why: string | null | undefined): string | null =>
   why ? nameMachines(why, leader.view.state.machines) : null;
 
@@ -251,7 +251,7 @@ function viewReboots(leading: Leading): RebootsAnswer {
   const { view, reboots } = leading.leader;
   const { rebootTurn: turn, rebootRound: round } = view.state;
   const referAll = (ids: readonly string[]) => ids.map((id) => machineRefOf(leading, id));
-  const isOn = isRoundOn(view.state);
+  const isOn = isRollingRebootOn(view.state);
   const next = view.state.machines.get(turn?.machine ?? (isOn ? round?.left[0]?.machine : undefined) ?? "");
   return {
     ...revisionOf(leading),
@@ -271,10 +271,10 @@ function viewReboots(leading: Leading): RebootsAnswer {
   };
 }
 
-// FleetLock, the protocol by which updaters such as Fedora CoreOS's Zincati ask for their turn to reboot.
+// FleetLock is the protocol by which update agents, such as Fedora CoreOS's Zincati, request the reboot slot.
 
-/** Its errors have a kind and a value. */
-export const lockDialect: Dialect = {
+/** FleetLock errors have a kind and a value. */
+const lockDialect: Dialect = {
   covers: (path) => fleetLockRoutes.some((lock) => lock.path === path),
   errorSchema: {
     type: "object",
@@ -297,7 +297,7 @@ export function zincatiIdOf(machineId: string): string {
   return id.toString("hex");
 }
 
-/** The machine of a client: it says Zincati's id, or the machine's own id, name or address. */
+/** A client identifies itself by Zincati's node ID, or by the ID, name or address of its machine. */
 export function machineOfClient(
   machines: Iterable<MachineRecord>,
   client: string,
@@ -309,7 +309,6 @@ export function machineOfClient(
   );
 }
 
-/** What an updater says of itself by the FleetLock protocol. */
 const fleetLockRequest = z.object({
   client_params: z.object({
     id: z.string().min(1).describe("Zincati's node ID, or the ID, name or address of the machine"),
@@ -320,7 +319,7 @@ const fleetLockRequest = z.object({
   }),
 });
 
-/** The protocol asks for this header, so that no redirected request takes a turn. */
+/** The protocol requires the header, so that a redirected request cannot acquire the slot. */
 function clientOf({ leader }: Leading, headers: IncomingHttpHeaders, id: string): MachineRecord {
   if (headers["fleet-lock-protocol"] !== "true")
     throw new FlotillaError("header-missing", "FleetLock requires the header fleet-lock-protocol: true");
@@ -333,7 +332,7 @@ function clientOf({ leader }: Leading, headers: IncomingHttpHeaders, id: string)
 
 const lockRoute = { body: fleetLockRequest, answer: emptyAnswer, isKeyless: true } as const;
 
-export const fleetLockRoutes = [
+const fleetLockRoutes = [
   route("POST /v1/pre-reboot", "reboot", {
     ...lockRoute,
     summary: "FleetLock: acquire the reboot slot for a machine",
@@ -384,7 +383,7 @@ const maintenanceAnswer = z.strictObject({
 
 export type MaintenanceAnswer = Of<typeof maintenanceAnswer>;
 
-export const maintenanceRoutes = [
+const maintenanceRoutes = [
   route("GET /v1/maintenance", "read", {
     summary: "Get the state of maintenance mode, and the machines that have confirmed it",
     answer: maintenanceAnswer,

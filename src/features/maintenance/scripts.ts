@@ -5,17 +5,17 @@ import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
 import { shellScript } from "../../util/shell-script.ts";
 
 /**
- * Prints why the machine should reboot, or nothing. Debian and Ubuntu leave a file, Flatcar's update engine says it, and so does
- * needs-restarting on Fedora and RHEL. Elsewhere kernels count that came or went since the boot: a comparison with the newest one
- * would never end where an older one is booted on purpose.
+ * Prints why the machine needs a reboot, or nothing. It uses the flag file of Debian and Ubuntu, Flatcar's update engine, or
+ * needs-restarting on Fedora and RHEL. Elsewhere it looks for kernels that were installed or removed since the boot.
+ * Comparing with the newest kernel would always ask for a reboot where an older one is booted on purpose.
  */
-export const needScript = shellScript("features/maintenance/scripts/needs-reboot.sh").trimEnd();
+const needScript = shellScript("features/maintenance/scripts/needs-reboot.sh").trimEnd();
 
 /** needs-restarting reads the package database. */
 const NEED_MS_MAX = 60_000;
 
-/** Asks the machine whether it should reboot, and why; undefined: it need not. Rejects with the connection's end. */
-export async function askForReboot(connection: Connection): Promise<string | undefined> {
+/** Returns why the machine needs a reboot, or undefined if it does not. Rejects if the connection ends. */
+async function askForReboot(connection: Connection): Promise<string | undefined> {
   const { stdout } = await runScript(connection, { shell: "sh", text: needScript, limitMs: NEED_MS_MAX });
   return stdout.trim() || undefined;
 }
@@ -24,18 +24,18 @@ export async function askForReboot(connection: Connection): Promise<string | und
 export const inhibited = "a program holds a shutdown inhibitor lock (see systemd-inhibit --list)";
 
 /**
- * Compares first, so that a repeated request never ends another boot than the one that was meant. systemctl itself ignores
- * inhibitors for root, and with --check-inhibitors=yes it also refuses while any user is logged in.
+ * The script compares the boot ID first, so that a retry never reboots the machine twice. It also checks inhibitors itself:
+ * systemctl ignores them for root, and with --check-inhibitors=yes it also refuses while any user is logged in.
  */
 const rebootScript = shellScript("features/maintenance/scripts/reboot.sh", {
   INHIBITED: inhibited,
 }).trimEnd();
 
 /**
- * Begins an orderly reboot, unless the machine is in another boot already. Resolves with why it refuses; undefined: it does not.
- * Rejects with the connection's end.
+ * Begins a clean reboot, unless the boot ID has changed. Returns the reason if the machine refuses. Rejects if the
+ * connection ends.
  */
-export async function reboot(connection: Connection, bootId: string): Promise<string | undefined> {
+async function reboot(connection: Connection, bootId: string): Promise<string | undefined> {
   const { exitCode, stderr } = await runScript(connection, {
     shell: "sh",
     text: rebootScript,

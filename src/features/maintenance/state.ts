@@ -5,10 +5,10 @@ import type { Answer, ClusterState } from "../../core/cluster/state.ts";
 
 declare module "../../core/cluster/state.ts" {
   interface ClusterState {
-    /** The machine that may go down now; null: none. */
-    rebootTurn: RebootTurn | null;
-    /** The last machines that were to be rebooted one after the other. */
-    rebootRound: RebootRound | null;
+    /** The reboot slot, or null if it is free. The names of both fields are part of the storage format. */
+    rebootTurn: RebootSlot | null;
+    /** The current or last rolling reboot. */
+    rebootRound: RollingReboot | null;
   }
 }
 
@@ -18,56 +18,59 @@ declare module "../../core/cluster/hooks.ts" {
   }
 }
 
-/** A machine that is to be rebooted, in the boot that is to end: another boot proves that it went down. */
-export interface Boot {
+/** A machine to reboot, with its current boot ID. A different ID proves that it has rebooted. */
+interface Boot {
   readonly machine: string;
   readonly bootId: string;
 }
 
-/** The right to go down. Only one machine has it at a time. */
-export interface RebootTurn extends Boot {
-  /** An updater on the machine has asked for the turn, and reboots it (FleetLock). Otherwise the leader does. */
+/** The permission to reboot. Only one machine holds it at a time. */
+export interface RebootSlot extends Boot {
+  /**
+   * True if the machine's update agent requested the slot through FleetLock and performs the reboot. Otherwise the leader
+   * does.
+   */
   readonly isLock: boolean;
 }
 
 /** Machines that are rebooted one after the other. */
-export interface RebootRound {
+interface RollingReboot {
   /** Milliseconds since the epoch on the proposer's clock. */
   readonly startedAt: number;
-  /** Those that have not had their turn, in order. */
+  /** The remaining machines, in order. */
   readonly left: readonly Boot[];
   readonly done: readonly string[];
-  /** Units that no other machine takes go down with theirs. */
+  /** Units that cannot move are down while their machine reboots. */
   readonly mayInterrupt: boolean;
   /** The moves before each reboot may lose data. */
   readonly acceptsDataLoss?: true;
-  /** Why it ended early; null: it did not. */
+  /** Why it ended early, or null. */
   readonly stopped: string | null;
 }
 
-export const rebootCommands = {
+const commands = {
   reboot: request(startReboots, { format: (command) => ("acceptsDataLoss" in command ? 7 : 6) }),
   "cancel-reboots": request(cancelReboots, { format: 6 }),
-  "reboot-turn": decision(giveTurn, { format: 6 }),
-  "reboot-over": decision(noteReboot, { format: 6 }),
+  "reboot-turn": decision(grantSlot, { format: 6 }),
+  "reboot-over": decision(recordReboot, { format: 6 }),
   "reboots-stopped": decision(stopReboots, { format: 6 }),
 };
 
-/** Whether the round still has machines to reboot, or waits for one. */
-export const isRoundOn = ({ rebootRound: round, rebootTurn: turn }: ClusterState): boolean =>
-  round !== null && round.stopped === null && (round.left.length > 0 || turn?.isLock === false);
+/** Whether the rolling reboot has machines left, or is waiting for one. */
+export const isRollingRebootOn = ({ rebootRound: round, rebootTurn: slot }: ClusterState): boolean =>
+  round !== null && round.stopped === null && (round.left.length > 0 || slot?.isLock === false);
 
-/** Whether the operator who empties a machine has accepted that its services lose data. */
+/** Whether the operator who drains a machine has accepted that its services lose data. */
 export const mayLoseData = (
-  { machines, rebootTurn: turn, rebootRound: round }: ClusterState,
+  { machines, rebootTurn: slot, rebootRound: round }: ClusterState,
   id: string,
 ): boolean =>
   machines.get(id)?.acceptsDataLoss ??
-  (turn?.machine === id && !turn.isLock && round?.acceptsDataLoss === true);
+  (slot?.machine === id && !slot.isLock && round?.acceptsDataLoss === true);
 
 interface StartReboots {
   readonly machines: readonly Boot[];
-  /** Units that no other machine takes go down with theirs. */
+  /** Units that cannot move are down while their machine reboots. */
   readonly mayInterrupt: boolean;
   readonly acceptsDataLoss?: true;
 }
@@ -75,7 +78,8 @@ interface StartReboots {
 /** Reboots machines one after the other, in this order. */
 function startReboots(ctx: ApplyContext, command: StartReboots): Answer {
   const { machines, mayInterrupt, acceptsDataLoss } = command;
-  if (isRoundOn(ctx.state)) return refused("reboots-under-way", "a rolling reboot is already in progress");
+  if (isRollingRebootOn(ctx.state))
+    return refused("reboots-under-way", "a rolling reboot is already in progress");
   const gone = machines.find(({ machine }) => !ctx.state.machines.has(machine));
   if (gone) return refused("machine-not-found", `no such machine: ${gone.machine}`);
   ctx.state.rebootRound = {
@@ -91,10 +95,10 @@ function startReboots(ctx: ApplyContext, command: StartReboots): Answer {
   return done({ startedAt: ctx.at });
 }
 
-/** No other machine follows. An updater that has the turn loses it: a person says that it is not needed any more. */
+/** Cancels the remaining reboots, and revokes the slot if an update agent holds it. */
 function cancelReboots(ctx: ApplyContext): Answer {
-  const { rebootRound: round, rebootTurn: turn } = ctx.state;
-  if (round && isRoundOn(ctx.state)) {
+  const { rebootRound: round, rebootTurn: slot } = ctx.state;
+  if (round && isRollingRebootOn(ctx.state)) {
     ctx.state.rebootRound = {
       ...round,
       left: [],
@@ -102,18 +106,18 @@ function cancelReboots(ctx: ApplyContext): Answer {
     };
     ctx.tell({ kind: "reboots-stopped", reason: null });
   }
-  return turn?.isLock ? endTurn(ctx, turn, "cancelled") : done();
+  return slot?.isLock ? releaseSlot(ctx, slot, "cancelled") : done();
 }
 
-/** Checks once more what no mistake of a leader may break: one machine at a time, while no other is away. */
-function giveTurn(ctx: ApplyContext, { machine: id, bootId, isLock }: Boot & { isLock: boolean }): Answer {
-  const { rebootTurn: turn, rebootRound: round, machines } = ctx.state;
-  if (turn?.machine === id && turn.bootId === bootId && turn.isLock === isLock) return done();
-  if (turn) return refused("reboot-turn-taken", `machine ${turn.machine} holds the reboot slot`);
+/** Repeats the leader's checks, so that a stale decision cannot reboot a machine while another one is unavailable. */
+function grantSlot(ctx: ApplyContext, { machine: id, bootId, isLock }: Boot & { isLock: boolean }): Answer {
+  const { rebootTurn: slot, rebootRound: round, machines } = ctx.state;
+  if (slot?.machine === id && slot.bootId === bootId && slot.isLock === isLock) return done();
+  if (slot) return refused("reboot-turn-taken", `machine ${slot.machine} holds the reboot slot`);
   const away = [...machines.values()].find(({ status }) => status !== "up");
   if (away) return refused("stale-decision", `machine ${away.id} is ${away.status}`);
   if (machines.get(id)?.bootId !== bootId) return refused("stale-decision", `machine ${id} has rebooted`);
-  if (!isLock && !(round && isRoundOn(ctx.state) && round.left[0]?.machine === id))
+  if (!isLock && !(round && isRollingRebootOn(ctx.state) && round.left[0]?.machine === id))
     return refused("stale-decision", `machine ${id} is not next in the rolling reboot`);
   ctx.state.rebootTurn = { machine: id, bootId, isLock };
   if (round && !isLock) ctx.state.rebootRound = { ...round, left: round.left.slice(1) };
@@ -122,31 +126,31 @@ function giveTurn(ctx: ApplyContext, { machine: id, bootId, isLock }: Boot & { i
   return done();
 }
 
-/** The machine has rebooted, in its turn or before it, or its updater gives the turn back. */
-function noteReboot(ctx: ApplyContext, { machine: id, bootId }: Boot): Answer {
-  const { rebootTurn: turn, rebootRound: round } = ctx.state;
-  const isMeant = (boot: Boot | null) => boot?.machine === id && boot.bootId === bootId;
-  if (round && (round.left.some(isMeant) || (isMeant(turn) && !turn?.isLock)))
+/** The machine has rebooted, with or without the slot, or its update agent releases the slot. */
+function recordReboot(ctx: ApplyContext, { machine: id, bootId }: Boot): Answer {
+  const { rebootTurn: slot, rebootRound: round } = ctx.state;
+  const matches = (boot: Boot | null) => boot?.machine === id && boot.bootId === bootId;
+  if (round && (round.left.some(matches) || (matches(slot) && !slot?.isLock)))
     ctx.state.rebootRound = {
       ...round,
-      left: round.left.filter((boot) => !isMeant(boot)),
+      left: round.left.filter((boot) => !matches(boot)),
       done: [...round.done, id],
     };
   const outcome = ctx.state.machines.get(id)?.bootId === bootId ? "released" : "rebooted";
-  return turn && isMeant(turn) ? endTurn(ctx, turn, outcome) : done();
+  return slot && matches(slot) ? releaseSlot(ctx, slot, outcome) : done();
 }
 
-/** Something is not well. Nothing is rebooted any more until a person asks again. */
+/** Ends the rolling reboot after a failure. Only a new request resumes it. */
 function stopReboots(ctx: ApplyContext, { reason }: { reason: string }): Answer {
-  const { rebootTurn: turn, rebootRound: round } = ctx.state;
-  if (round && isRoundOn(ctx.state)) ctx.state.rebootRound = { ...round, stopped: reason };
+  const { rebootTurn: slot, rebootRound: round } = ctx.state;
+  if (round && isRollingRebootOn(ctx.state)) ctx.state.rebootRound = { ...round, stopped: reason };
   ctx.tell({ kind: "reboots-stopped", reason });
-  return turn ? endTurn(ctx, turn, "stopped") : done();
+  return slot ? releaseSlot(ctx, slot, "stopped") : done();
 }
 
-function endTurn(
+function releaseSlot(
   ctx: ApplyContext,
-  { machine }: RebootTurn,
+  { machine }: RebootSlot,
   outcome: EventFields["reboot-over"]["outcome"],
 ): Answer {
   ctx.state.rebootTurn = null;
@@ -167,7 +171,7 @@ interface RebootEvents {
   "reboot-over": OfMachine & { outcome: "rebooted" | "released" | "stopped" | "cancelled" };
 }
 
-export const rebootWording: Wording<keyof RebootEvents> = {
+const wording: Wording<keyof RebootEvents> = {
   reboots: ({ machines }) => `rolling reboot started: ${machines.map((id) => `machine ${id}`).join(", ")}`,
   "reboots-stopped": ({ reason }) => `rolling reboot stopped: ${reason ?? "cancelled by an operator"}`,
   "reboot-turn": ({ machine, isLock }) =>
@@ -183,13 +187,13 @@ const rebootOutcomes = {
 };
 
 declare module "../../core/cluster/command.ts" {
-  interface Commands extends Readonly<typeof rebootCommands> {}
+  interface Commands extends Readonly<typeof commands> {}
 }
 
 export const hooks: StateHooks = {
   initial: () => ({ rebootTurn: null, rebootRound: null }),
-  commands: rebootCommands,
-  wording: rebootWording,
-  drains: ({ rebootTurn: turn }, machine) => turn?.machine === machine.id && turn.bootId === machine.bootId,
+  commands,
+  wording,
+  drains: ({ rebootTurn: slot }, machine) => slot?.machine === machine.id && slot.bootId === machine.bootId,
   restored: () => ({ rebootTurn: null, rebootRound: null }),
 };

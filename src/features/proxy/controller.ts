@@ -1,4 +1,3 @@
-import type { LeaderContext } from "../../core/leader/context.ts";
 import { servingStatusOn } from "../../core/leader/decisions/status.ts";
 import type { ControllerHooks, WatchSubject } from "../../core/leader/hooks.ts";
 import type { Leader } from "../../core/leader/leader.ts";
@@ -17,8 +16,17 @@ import {
 } from "./decisions.ts";
 import { isProxy, isUpstreamOf } from "./options.ts";
 
-/** Tells the proxies where to send their clients. Without a leader they keep the last list. */
-export interface Upstreams extends Part {
+declare module "../../core/leader/leader.ts" {
+  interface Leader {
+    readonly upstreams: Upstreams;
+  }
+}
+
+/** What a start or stop can wait for. */
+const delivery = "its upstreams";
+
+/** Sends the proxies their lists of upstreams. Without a leader they keep the last list. */
+interface Upstreams extends Part {
   /** Whether a proxy has yet to receive its current list. A proxy whose reload fails does not count. */
   isBusy(): boolean;
   /** Whether a start on the machine has to wait: a proxy for its list, and an instance while it is draining. */
@@ -41,13 +49,18 @@ interface Drain {
 const unitsIn = (drain: Drain | undefined, nowMs: number): readonly string[] =>
   drain && drain.untilMs > nowMs ? drain.units : [];
 
-export function createUpstreams(
-  context: LeaderContext,
-  facts: UpstreamFacts,
-  onProgress: () => void,
-  onOutdated: (unit: string) => void,
-): Upstreams {
-  const { view, controllers, clock } = context;
+const factsOf = ({ view, controllers, healthChecks, rollouts, startOrder }: Leader): UpstreamFacts => ({
+  view,
+  machines: controllers,
+  healthChecks,
+  isWithdrawn: rollouts.isWithdrawn,
+  isHeldBack: startOrder.isHeldBack,
+});
+
+function createUpstreams(leader: Leader): Upstreams {
+  const { view, controllers, clock, startOrder, watchers } = leader;
+  const facts = factsOf(leader);
+  const onProgress = (): void => queueMicrotask(() => startOrder.look([delivery]));
   const proxies = new Set<string>();
   const routed = new Set<string>();
   /** The file that each proxy was last given; `link` is undefined unless the proxy has accepted it. */
@@ -55,11 +68,11 @@ export function createUpstreams(
   const draining = new Map<string, Drain>();
   const drainingAt = (key: string): readonly string[] => unitsIn(draining.get(key), clock.now());
   const outdated = new Set<string>();
-  const noteOutdated = (key: string, isOutdated: boolean): void => {
+  const setOutdated = (key: string, isOutdated: boolean): void => {
     if (outdated.has(key) === isOutdated) return;
     if (isOutdated) outdated.add(key);
     else outdated.delete(key);
-    onOutdated(key.split(" ")[0] ?? "");
+    watchers.touch([key.split(" ")[0] ?? ""]);
   };
 
   const isServed = (unit: string): boolean =>
@@ -84,11 +97,11 @@ export function createUpstreams(
     const file = describeUpstreams(facts, proxy.flotilla, routed, last?.listed ?? new Set());
     return last?.link === link && last.text === file.text ? undefined : { unit, link, file };
   };
-  const queue = createQueue<NonNullable<ReturnType<typeof updateOf>>>(context, {
+  const queue = createQueue<NonNullable<ReturnType<typeof updateOf>>>(leader, {
     decide: (key) => {
       const update = updateOf(key);
       if (update) return update.file.isFinal ? { task: update } : { againMs: RECHECK_MS };
-      noteOutdated(key, false);
+      setOutdated(key, false);
       onProgress();
       const againMs = (draining.get(key)?.untilMs ?? 0) - clock.now();
       return againMs > 0 ? { againMs } : {};
@@ -98,11 +111,11 @@ export function createUpstreams(
       written.set(key, file);
       draining.set(key, { units, untilMs: Number.POSITIVE_INFINITY });
       await link.setUpstreams(unit, file.text).catch((error: unknown) => {
-        noteOutdated(key, error instanceof FlotillaError && error.code === "reload-failed");
+        setOutdated(key, error instanceof FlotillaError && error.code === "reload-failed");
         draining.delete(key);
         throw error;
       });
-      noteOutdated(key, false);
+      setOutdated(key, false);
       written.set(key, { ...file, link });
       draining.set(key, { units, untilMs: units.length > 0 ? clock.now() + DRAIN_MS : 0 });
     },
@@ -119,11 +132,11 @@ export function createUpstreams(
     servingStatusOn(facts, unit, machine).state === "ready" &&
     keys().some((key) => drainingAt(key).includes(unit) || isToBeDropped(unit, key));
   // The health checks and the rollouts must have seen the change first.
-  const lookAtAll = (): void => void (proxies.size > 0 && queueMicrotask(() => queue.look(keys())));
+  const checkAll = (): void => void (proxies.size > 0 && queueMicrotask(() => queue.look(keys())));
   return {
     look: (changed, subject?: WatchSubject) => {
       const names = [...changed];
-      if (subject === "machines") return void (names.length > 0 && lookAtAll());
+      if (subject === "machines") return void (names.length > 0 && checkAll());
       const wasRouted = names.some((name) => routed.has(name));
       for (const name of names) {
         const unit = view.catalog.get(name);
@@ -132,7 +145,7 @@ export function createUpstreams(
         if (unit?.flotilla.routes.length) routed.add(name);
         else routed.delete(name);
       }
-      if (wasRouted || names.some((name) => proxies.has(name) || isServed(name))) lookAtAll();
+      if (wasRouted || names.some((name) => proxies.has(name) || isServed(name))) checkAll();
     },
     isBusy: () => keys().some(isDue),
     isAwaited: (unit, machine) =>
@@ -143,26 +156,8 @@ export function createUpstreams(
   };
 }
 
-declare module "../../core/leader/leader.ts" {
-  interface Leader {
-    readonly upstreams: Upstreams;
-  }
-}
-
-const delivery = "its upstreams";
-
-function create(leader: Leader): Upstreams {
-  const { view, controllers: machines, healthChecks, rollouts, startOrder, watchers } = leader;
-  return createUpstreams(
-    leader,
-    { view, machines, healthChecks, isWithdrawn: rollouts.isWithdrawn, isHeldBack: startOrder.isHeldBack },
-    () => queueMicrotask(() => startOrder.look([delivery])),
-    (unit) => watchers.touch([unit]),
-  );
-}
-
 export const hooks: ControllerHooks = {
-  controllers: [{ rank: 350, name: "upstreams", watches: ["units", "machines"], create }],
+  controllers: [{ rank: 350, name: "upstreams", watches: ["units", "machines"], create: createUpstreams }],
   awaitedDelivery: ({ upstreams }, step, unit, machine) =>
     (step === "start" ? upstreams.isAwaited : upstreams.isDraining)(unit, machine) ? delivery : undefined,
 };

@@ -143,10 +143,10 @@ function endpointsOf(
   return names
     .filter((name) => units.get(name)?.desired === "launched")
     .flatMap((name) => {
-      const homes = view.catalog.globals.has(name)
+      const hosts = view.catalog.globals.has(name)
         ? [...machines.values()].filter((machine) => isGlobalLoadedOn(view, name, machine))
         : [machines.get(placements.get(name)?.machine ?? "") ?? []].flat();
-      return homes.flatMap((machine) => {
+      return hosts.flatMap((machine) => {
         const options = definitionOn(view, name, machine.id)?.flotilla;
         const target = options && targetIn(options);
         const port = target && portFor(target, options.ports);
@@ -164,8 +164,8 @@ function readinessWithoutProcess(facts: UpstreamFacts, unit: string, machine: st
   if ([...catalog.wanters(unit)].some(isListening)) return "idle";
   // It may keep crashing because its port is taken.
   if (crashLoopOf(state, unit, machine)) return "down";
-  const seen = facts.machines.get(machine)?.units?.of(unit);
-  return !seen || isRunning(seen) || seen.isStarting || facts.isWithdrawn(unit, machine)
+  const observed = facts.machines.get(machine)?.units?.of(unit);
+  return !observed || isRunning(observed) || observed.isStarting || facts.isWithdrawn(unit, machine)
     ? "interrupted"
     : "down";
 }
@@ -173,7 +173,7 @@ function readinessWithoutProcess(facts: UpstreamFacts, unit: string, machine: st
 function readinessOf(facts: UpstreamFacts, unit: string, machine: MachineRecord): Readiness {
   const { state } = facts.view;
   const controller = facts.machines.get(machine.id);
-  // A new leader has not seen the unit yet, and must not take it away from a proxy that uses it.
+  // A new leader has not observed the unit yet, and must not take it away from a proxy that uses it.
   if (controller?.phase === "connecting" && machine.status === "up" && !state.ailments.has(unit))
     return "serving";
   if (servingStatusOn(facts, unit, machine.id).state !== "ready")
@@ -185,6 +185,8 @@ function readinessOf(facts: UpstreamFacts, unit: string, machine: MachineRecord)
   const isRestarting = facts.isWithdrawn(unit, machine.id) || isRestartDue(facts, unit, machine.id);
   return isLeaving || isRestarting ? "leaving" : "serving";
 }
+
+// Caddy's configuration
 
 /** A route that a service declares, with the addresses of its instances. */
 export interface ServedRoute extends Site {
@@ -282,7 +284,7 @@ export function caddySites(proxy: ProxyOptions, declared: readonly ServedRoute[]
     .join("\n");
 }
 
-/** The contents of the site for the routes of one host. */
+/** The directives of the site for the routes of one host. */
 function proxyLines(routes: readonly ServedRoute[]): string[] {
   const longestFirst = [...routes].sort((a, b) => b.prefix.length - a.prefix.length);
   const pathsOf = ({ prefix }: Site): string => `${prefix} ${prefix}/*`;
@@ -299,6 +301,8 @@ function proxyLines(routes: readonly ServedRoute[]): string[] {
     : [`@flotilla_other not path ${routes.map(pathsOf).join(" ")}`, `respond @flotilla_other ${NOT_FOUND}`];
   return [...(routes[0]?.isSecure ? ["import secure"] : []), "import site", ...handlers, ...otherPaths];
 }
+
+// Certificates
 
 /** The first certificate in a proxy's ProxyCertificate=. */
 export interface Certificate {

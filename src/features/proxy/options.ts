@@ -13,6 +13,15 @@ import { listOf, wordsOf } from "../../core/unit/parse-context.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import type { NamedPort } from "../../core/unit/values.ts";
 
+declare module "../../core/unit/flotilla.ts" {
+  interface FlotillaOptions {
+    readonly upstreams: readonly Upstream[];
+    /** The host names and paths under which the proxies serve the unit. */
+    readonly routes: readonly Route[];
+    readonly proxy: ProxyOptions | undefined;
+  }
+}
+
 /** The requests that a route applies to. */
 export interface Site {
   readonly isSecure: boolean;
@@ -29,7 +38,7 @@ export interface Route extends Site {
 }
 
 /** A route in the configuration of a proxy. */
-export interface ProxyRoute extends Site {
+interface ProxyRoute extends Site {
   /** A service, or a template for all its instances. */
   readonly unit: string;
 }
@@ -49,7 +58,7 @@ export const originOf = (site: Site): string =>
 
 export const urlOf = (site: Site): string => originOf(site) + site.prefix;
 
-/** What belongs to one service, whichever scheme its routes have. */
+/** The host and prefix, which only one service can claim, regardless of the scheme. */
 export const claimOf = ({ host, prefix }: Site): string => host + prefix;
 
 /** The instances of a template share their routes, so the template stands for them. */
@@ -112,7 +121,7 @@ function readSites<T extends Site>(
 }
 
 /** @throws FlotillaError `flotilla-option-invalid` */
-export function readRoutes(ctx: OptionContext, ports: readonly NamedPort[]): Route[] {
+function readRoutes(ctx: OptionContext, ports: readonly NamedPort[]): Route[] {
   const hint =
     "separate several routes with spaces, as in Route=example.org http://www.example.org/api; wildcards and port numbers are not supported";
   const routes = readSites(ctx, "Route", parseRoute, hint);
@@ -127,7 +136,7 @@ export function readRoutes(ctx: OptionContext, ports: readonly NamedPort[]): Rou
 }
 
 /** @throws FlotillaError `flotilla-option-invalid` */
-export function readProxy(ctx: OptionContext): ProxyOptions | undefined {
+function readProxy(ctx: OptionContext): ProxyOptions | undefined {
   const isShared = readOption(ctx, "Proxy", (text) =>
     text === "shared" || text === "private" ? text === "shared" : undefined,
   );
@@ -153,7 +162,7 @@ export interface Upstream {
 }
 
 /** @throws FlotillaError `flotilla-option-invalid` */
-export const readUpstreams = (ctx: OptionContext): Upstream[] =>
+const readUpstreams = (ctx: OptionContext): Upstream[] =>
   readEach(ctx, "Upstream", wordsOf(ctx, listOf(ctx, "X-Flotilla", "Upstream"), "keep"), {
     parse: (text) => {
       const [, variable, unit = "", portName] =
@@ -176,15 +185,6 @@ export const portFor = (
   ports: readonly NamedPort[],
 ): number | undefined =>
   ports.find(({ name, protocol }) => protocol === "tcp" && name === (portName ?? name))?.port;
-
-declare module "../../core/unit/flotilla.ts" {
-  interface FlotillaOptions {
-    readonly upstreams: readonly Upstream[];
-    /** The host names and paths under which the proxies serve it. */
-    readonly routes: readonly Route[];
-    readonly proxy: ProxyOptions | undefined;
-  }
-}
 
 const options: readonly FlotillaOption[] = [
   {

@@ -25,6 +25,13 @@ import {
   withoutOutdatedTemplates,
 } from "./options.ts";
 
+declare module "../../core/leader/requests/given-unit.ts" {
+  interface GivenUnit {
+    /** Services or templates that the client is about to destroy, and whose routes it may therefore declare. */
+    readonly routesOf?: readonly string[] | undefined;
+  }
+}
+
 /** A new certificate may come from a machine whose clock is ahead. */
 const CLOCK_SKEW_MS = 300_000;
 
@@ -33,7 +40,7 @@ const CLOCK_SKEW_MS = 300_000;
  * about to destroy, so their routes are free.
  * @throws FlotillaError `route-taken`, `certificate-invalid`, `flotilla-option-invalid`, `too-many-routes`
  */
-export function checkRoutes(
+function checkRoutes(
   view: View,
   units: readonly Unit[],
   predecessors: ReadonlySet<string>,
@@ -46,7 +53,7 @@ export function checkRoutes(
   const kept = before.filter(({ name }) => !replaced.has(name) && !predecessors.has(serviceOf(name)));
   const all = [...kept, ...given];
   for (const unit of given) refuseBadPunycode(unit);
-  for (const [name, route] of newRoutes(view, before, given)) refuseRivals(name, route, all);
+  for (const [name, route] of newRoutes(view, before, given)) refuseConflicts(name, route, all);
   refuseOversizedProxy(view, before, all);
   for (const proxy of all.filter(({ flotilla }) => flotilla.proxy)) {
     const isGiven = given.has(proxy);
@@ -88,7 +95,7 @@ function newRoutes({ state }: View, before: readonly Unit[], given: Iterable<Uni
       .map((entry) => [keyOf(...entry), entry]),
   );
   for (const entry of before.flatMap(routesOf)) gained.delete(keyOf(...entry));
-  // Of two rivals in one request, the later one is refused.
+  // Of two conflicting routes in one request, the later one is refused.
   return [...gained.values()].reverse();
 }
 
@@ -106,21 +113,21 @@ function refuseBadPunycode({ name, flotilla }: Unit): void {
     );
 }
 
-function refuseRivals(name: string, route: Route, all: readonly Unit[]): void {
-  const rivalWith = (isRival: (other: Route) => boolean): string | undefined => {
+function refuseConflicts(name: string, route: Route, all: readonly Unit[]): void {
+  const serviceWith = (conflicts: (other: Route) => boolean): string | undefined => {
     const rival = all.find(
-      (other) => other.flotilla.routes.some(isRival) && serviceOf(other.name) !== serviceOf(name),
+      (other) => other.flotilla.routes.some(conflicts) && serviceOf(other.name) !== serviceOf(name),
     );
     return rival && serviceOf(rival.name);
   };
-  const owner = rivalWith((other) => claimOf(other) === claimOf(route));
+  const owner = serviceWith((other) => claimOf(other) === claimOf(route));
   if (owner)
     throw new FlotillaError("route-taken", `${claimOf(route)} is already routed to ${owner}`, {
       at: name,
       hint: `choose another host or path prefix, or remove the route from ${owner}; to rename a service, use apply --prune`,
     });
   // The paths of the one service would reach the other one when a client uses the other scheme.
-  const neighbor = rivalWith(({ host, isSecure }) => host === route.host && isSecure !== route.isSecure);
+  const neighbor = serviceWith(({ host, isSecure }) => host === route.host && isSecure !== route.isSecure);
   if (neighbor)
     throw new FlotillaError(
       "route-taken",
@@ -152,7 +159,7 @@ function refuseHostsOfOthers(proxy: Unit, services: readonly Unit[], at: string)
 function isInUse({ state }: View, proxy: string, { pem }: Certificate): boolean {
   const rollouts = [...state.rollouts.values()].filter(isUnderWay);
   const known = [state.units.get(proxy), ...rollouts.flatMap(({ contents }) => contents)];
-  return known.some((contents) => contents?.files?.some(({ text }) => text === pem));
+  return known.some((definition) => definition?.files?.some(({ text }) => text === pem));
 }
 
 function refuseOutdated(proxy: string, { file, validFromMs, validToMs }: Certificate, nowMs: number): void {
@@ -196,7 +203,7 @@ const VARIABLE_BYTES_MAX = 127 * 1024;
  * units with routes. A change that adds nothing is accepted, so that it is always possible to get below the limit.
  * @throws FlotillaError `too-many-routes`
  */
-export function refuseOversizedProxy(view: View, before: readonly Unit[], after: readonly Unit[]): void {
+function refuseOversizedProxy(view: View, before: readonly Unit[], after: readonly Unit[]): void {
   const bytes = bytesOfSites(view, after);
   if (bytes <= VARIABLE_BYTES_MAX || bytes <= bytesOfSites(view, before)) return;
   throw new FlotillaError(
@@ -215,32 +222,15 @@ function bytesOfSites({ state }: View, units: readonly Unit[]): number {
   const routes = new Map<string, ServedRoute>();
   for (const { flotilla, fleet, isTemplate } of units)
     for (const route of flotilla.routes) {
-      const copies = isTemplate ? 0 : fleet.isGlobal ? state.machines.size : 1;
+      const count = isTemplate ? 0 : fleet.isGlobal ? state.machines.size : 1;
       const known = routes.get(urlOf(route))?.addresses ?? [];
-      routes.set(urlOf(route), { ...route, addresses: [...known, ...Array<string>(copies).fill(address)] });
+      routes.set(urlOf(route), { ...route, addresses: [...known, ...Array<string>(count).fill(address)] });
     }
   const variables = units.flatMap(({ flotilla: { proxy } }) =>
     proxy?.isShared ? [...caddyVariables(proxy, new Map(), [...routes.values()]).values()] : [],
   );
   return Math.max(0, ...variables.map(({ length }) => length));
 }
-
-declare module "../../core/leader/requests/given-unit.ts" {
-  interface GivenUnit {
-    /** Services or templates that the client is about to destroy, and whose routes it may therefore declare. */
-    readonly routesOf?: readonly string[] | undefined;
-  }
-}
-
-export const hooks: RequestHooks = {
-  checkSubmission: {
-    expanded: ({ leader, given, units }) => {
-      const predecessors = new Set(given.flatMap(({ routesOf = [] }) => routesOf));
-      checkRoutes(leader.view, units, predecessors, leader.clock.wall());
-    },
-  },
-  warnings: (view, unit) => [...warningsOfUpstreams(view, unit), ...warningsOfRoutes(view, unit)],
-};
 
 function warningsOfUpstreams({ state, catalog }: View, { flotilla }: Unit): UnitWarning[] {
   return flotilla.upstreams.flatMap((upstream) => {
@@ -261,3 +251,13 @@ function warningsOfRoutes(view: View, { flotilla }: Unit): UnitWarning[] {
     "no proxy serves Route= yet; render the template caddy.service with this version of flotillactl, and apply it";
   return [{ line: 1, message }];
 }
+
+export const hooks: RequestHooks = {
+  checkSubmission: {
+    expanded: ({ leader, given, units }) => {
+      const predecessors = new Set(given.flatMap(({ routesOf = [] }) => routesOf));
+      checkRoutes(leader.view, units, predecessors, leader.clock.wall());
+    },
+  },
+  warnings: (view, unit) => [...warningsOfUpstreams(view, unit), ...warningsOfRoutes(view, unit)],
+};

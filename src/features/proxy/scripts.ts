@@ -6,7 +6,7 @@ import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
 import { shellScript } from "../../util/shell-script.ts";
 
 /** Writes a proxy's environment file, and reloads the proxy if it runs with another. Rejects with "reload-failed". */
-export async function setUpstreams(connection: Connection, unit: string, text: string): Promise<void> {
+async function setUpstreams(connection: Connection, unit: string, text: string): Promise<void> {
   await runScript(connection, {
     shell: "sh",
     text: shellScript("features/proxy/scripts/upstreams.sh"),

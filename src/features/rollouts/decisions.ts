@@ -103,8 +103,7 @@ function decideVerification(facts: RolloutFacts, rollout: Rollout, step: Rollout
   // A failure at this point does not stop the rollout. No hold time applies to it, because the unit may keep restarting.
   const working = step.units.filter((_, index) => conditions[index] && !isFailure(conditions[index]));
   const isSkipped =
-    present.length === 0 &&
-    step.units.some((unit) => isLaunched(facts.view, unit) || !units.has(unit));
+    present.length === 0 && step.units.some((unit) => isLaunched(facts.view, unit) || !units.has(unit));
   const next = { position: rollout.position + 1, stage: "draining" } as const;
   return {
     progress: isSkipped ? { ...next, steps: withSkippedStep(rollout) } : next,

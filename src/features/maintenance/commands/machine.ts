@@ -115,8 +115,8 @@ machine remains drained after a reboot.`,
     .action(undrain);
 }
 
-/** Package managers take their time to say whether a machine needs a reboot. */
-const needMs = 60_000;
+/** Package managers can be slow to report whether a reboot is needed. */
+const PLAN_MS_MAX = 60_000;
 
 interface Options extends DataLossOptions {
   readonly rolling?: boolean;
@@ -131,7 +131,7 @@ interface Options extends DataLossOptions {
 }
 
 const REBOOT_POLL_MS = 1_000;
-/** How long the cluster may be out of reach, in milliseconds: the endpoint itself may be on the machine that reboots. */
+/** How long the cluster may be unreachable. The endpoint itself may be on the machine that reboots. */
 const SILENCE_MS_MAX = 900_000;
 
 const listOf = (machines: readonly Parameters<typeof callMachine>[0][]): string =>
@@ -159,7 +159,7 @@ async function reboot(given: readonly string[], options: Options, command: Comma
   if (ifNeeded) showProgress("checking which machines need a reboot");
   const plan = await client.call("GET /v1/reboots/plan", {
     query: { machines: ids.length > 0 ? ids.join(",") : undefined, needed: ifNeeded },
-    heldMs: needMs,
+    heldMs: PLAN_MS_MAX,
   });
   // A service that would lose its dataset moves only with consent.
   const moving = plan.machines.flatMap(({ groups }) =>
@@ -178,20 +178,20 @@ async function reboot(given: readonly string[], options: Options, command: Comma
   });
   if (!options.block) return print(`Triggered reboot of ${listOf(machines)}`);
   const limitMs = options.timeout === undefined ? Number.POSITIVE_INFINITY : options.timeout * 1000;
-  const goesOn =
+  const continuation =
     "the reboots continue in the background; to cancel the remaining reboots, run flotillactl machine reboot --cancel";
-  const last = await tellOnInterrupt(goesOn, followReboots(session, limitMs, !json));
+  const last = await tellOnInterrupt(continuation, followReboots(session, limitMs, !json));
   if (json) printJson({ ...last, ...(leftBehind.length > 0 && { leftBehind }) });
 }
 
-/** Waits until no machine is left, and prints each that is done. Throws if the cluster has stopped before. */
+/** Prints each machine that has rebooted, until none is left. Throws if the rolling reboot stops early. */
 async function followReboots(
   { client, clock }: Session,
   limitMs: number,
-  isTold: boolean,
+  isPrinted: boolean,
 ): Promise<RebootsAnswer> {
-  let heardMs = clock.now();
-  let told = 0;
+  let lastResponseMs = clock.now();
+  let printed = 0;
   const onTimeout = (): never => {
     throw new FlotillaError("timed-out", `machines are still being rebooted after ${limitMs / 1000} s`, {
       hint: "the reboots continue in the background; run flotillactl machine reboot --status to see the progress",
@@ -199,18 +199,18 @@ async function followReboots(
   };
   return follow<RebootsAnswer>(clock, { pauseMs: REBOOT_POLL_MS, timeoutMs: limitMs }, async () => {
     const answer = await client.call("GET /v1/reboots").catch((error: unknown) => {
-      const isPassing = [exitCodes.unreachable, exitCodes.noQuorum].some(
+      const isTransient = [exitCodes.unreachable, exitCodes.noQuorum].some(
         (code) => code === exitCodeOf(error),
       );
-      if (!isPassing || clock.now() - heardMs > SILENCE_MS_MAX) throw error;
+      if (!isTransient || clock.now() - lastResponseMs > SILENCE_MS_MAX) throw error;
       return undefined;
     });
     if (answer) {
-      heardMs = clock.now();
+      lastResponseMs = clock.now();
       const { turn, round } = answer;
-      for (const machine of round?.done.slice(told) ?? [])
-        if (isTold) print(`Machine ${callMachine(machine)} rebooted`);
-      told = round?.done.length ?? 0;
+      for (const machine of round?.done.slice(printed) ?? [])
+        if (isPrinted) print(`Machine ${callMachine(machine)} rebooted`);
+      printed = round?.done.length ?? 0;
       if (!round?.isOn && (!turn || turn.isLock)) {
         if (!round?.stopped) return { result: answer };
         throw new FlotillaError("reboots-stopped", `the rolling reboot was stopped: ${round.stopped}`, {

@@ -7,7 +7,7 @@ import {
   type Reply,
   rcodes,
   readQuery,
-  writeFault,
+  writeError,
   writeReply,
 } from "../../../../src/features/dns/decisions.ts";
 import { opt, query, queryBytes } from "./query.ts";
@@ -82,7 +82,7 @@ test("what is no query is dropped, and a query that cannot be read is told so", 
   assert.is(kindOf(queryBytes("a.flotilla").subarray(0, 20)), rcodes.malformed, "half a name");
   const glue = { additionals: [...reply(1).answers] };
   assert.is(kindOf(queryBytes("a.flotilla", "A", glue)), rcodes.malformed, "a record that is no OPT");
-  assert.is(packet.decode(writeFault(7, rcodes.malformed)).id, 7);
+  assert.is(packet.decode(writeError(7, rcodes.malformed)).id, 7);
 });
 
 /** Queries with a few bytes of them changed come further than any bytes. */

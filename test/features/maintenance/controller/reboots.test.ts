@@ -3,8 +3,8 @@ import * as assert from "uvu/assert";
 import {
   decideReboot,
   inRebootOrder,
+  rebootObstacle,
   type Voter,
-  whyNotDown,
 } from "../../../../src/features/maintenance/decisions.ts";
 import { cancelReboots, rebootMachines } from "../../../../src/features/maintenance/requests.ts";
 import { inhibited } from "../../../../src/features/maintenance/scripts.ts";
@@ -152,11 +152,11 @@ test("the leader hands over before its machine goes down, and no majority is eve
   });
   const decide = (voters: readonly Voter[]) => decideReboot(leader.situation(), factsOf(voters));
   const obstacle = (id: string, voters: readonly Voter[]) =>
-    whyNotDown(leader.situation(), factsOf(voters), replica.state.machines.get(id)!);
+    rebootObstacle(leader.situation(), factsOf(voters), replica.state.machines.get(id)!);
   await order(["m1"]);
   assert.equal(decide(voters("m1", "m2", "m3")), { task: { do: "hand-over" } });
   const command = { kind: "reboot-turn", machine: "m1", bootId: "boot-of-m1", isLock: false };
-  assert.equal(decide(voters("m2", "m3")), { task: { do: "agree", command } });
+  assert.equal(decide(voters("m2", "m3")), { task: { do: "propose", command } });
   assert.match(obstacle("m1", voters("m1", "m2")) ?? "", "would lose quorum");
   assert.match(obstacle("m1", voters("m1")) ?? "", "would lose quorum");
   assert.is(obstacle("m3", voters("m1")), undefined);

@@ -166,8 +166,8 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
       /reboots before \S+ is back/,
       [
         "features/maintenance/decisions.ts",
-        'if (machine.status !== "up" || facts.wasSent(turn))',
-        'if (machine.status !== "up" || facts.wasSent(turn)) return agree({ kind: "reboot-over", ...turn }); if (!turn)',
+        'if (machine.status !== "up" || facts.wasSent(slot))',
+        'if (machine.status !== "up" || facts.wasSent(slot)) return propose({ kind: "reboot-over", ...slot }); if (!slot)',
       ],
       [
         "features/maintenance/decisions.ts",
