@@ -19,7 +19,7 @@ export async function formatShape(root: string): Promise<string[]> {
     };
     // Features add their commands and fields to both types.
     const ofFeatures = readdirSync(`${root}/src`, { recursive: true, encoding: "utf8" })
-      .filter((path) => /\/state\/.*\.ts$/.test(path))
+      .filter((path) => /\/state(\/.*)?\.ts$/.test(path))
       .map((path) => `${root}/src/${path}`);
     const program = api.createProgram([...Object.values(files), ...ofFeatures], {
       strict: true,

@@ -1,6 +1,6 @@
-import * as packet from "dns-packet";
 import { isIP } from "node:net";
 import type { Answer } from "dns-packet";
+import * as packet from "dns-packet";
 import type { Replica } from "../../core/cluster/apply.ts";
 import { leaseDelayMs } from "../../core/cluster/leases.ts";
 import { givenName } from "../../core/cluster/machine-names.ts";

@@ -5,8 +5,8 @@ import type { DecisionHooks } from "../../core/schedule/hooks.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { holdsMs, isFailure, type UnitStatus } from "../../core/unit/status.ts";
-import { isRestart, isSame, type Rollout, type RolloutProgress, type RolloutStep } from "./state.ts";
 import { isPart } from "../../core/unit/unit.ts";
+import { isRestart, isSame, type Rollout, type RolloutProgress, type RolloutStep } from "./state.ts";
 
 /*
  * The state machine of a rollout.
