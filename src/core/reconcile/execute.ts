@@ -22,6 +22,14 @@ interface StepCallbacks {
   startEnded(unit: string): void;
 }
 
+const removed: Partial<Seen> = {
+  text: undefined,
+  dropIn: undefined,
+  gate: undefined,
+  started: undefined,
+  asked: undefined,
+};
+
 /** Returns the function that runs a step on one machine and records its effect in `observed`. Nothing else runs steps. */
 export function createExecutor(
   clock: Clock,
@@ -93,13 +101,7 @@ export function createExecutor(
         // Until systemd had unloaded the file, anything could have started the unit again.
         if (isTemplate(unit) || (await link.states([unit])).some(isRunning)) await stop(unit);
         await link.forget(unit);
-        return observed.note(unit, {
-          text: undefined,
-          dropIn: undefined,
-          gate: undefined,
-          started: undefined,
-          asked: undefined,
-        });
+        return observed.note(unit, removed);
       case "gate":
         // With an open gate systemd may start the unit for others, so it has to be what was pushed.
         await verifyShown(link, unit, observed.of(unit).dropIn);

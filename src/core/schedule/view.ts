@@ -135,9 +135,9 @@ export function createTally() {
 const parsed = new WeakMap<Contents, Unit>();
 
 /** Parses a stored definition, with a cache. `name` is any unit that has this definition. */
-export function parseContents(name: string, contents: Contents): Unit {
-  const unit = parsed.get(contents) ?? parseUnit(name, contents.text, name, contents.files);
-  parsed.set(contents, unit);
+export function parseContents(name: string, definition: Contents): Unit {
+  const unit = parsed.get(definition) ?? parseUnit(name, definition.text, name, definition.files);
+  parsed.set(definition, unit);
   return unit;
 }
 
