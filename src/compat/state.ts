@@ -1,6 +1,6 @@
 // The texts that earlier formats store in the replicated state. During an upgrade, all members must derive the same ones.
 
-import { type Wording, withWording } from "../core/cluster/event-kinds.ts";
+import { type Wording, withWording } from "../core/cluster/events.ts";
 import type { StateHooks, StoredTexts } from "../core/cluster/hooks.ts";
 import { supports } from "../core/format.ts";
 import type { Proof } from "../core/lease/proof.ts";

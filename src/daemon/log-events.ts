@@ -1,5 +1,5 @@
 import type { Replica } from "../core/cluster/apply.ts";
-import { type ClusterEvent, worded } from "../core/cluster/event-kinds.ts";
+import { type ClusterEvent, worded } from "../core/cluster/events.ts";
 import { givenName, nameMachines } from "../core/cluster/machine-names.ts";
 import type { ClusterState } from "../core/cluster/state.ts";
 import type { Log } from "../util/log.ts";

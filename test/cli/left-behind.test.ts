@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { worded } from "../../src/core/cluster/event-kinds.ts";
+import { worded } from "../../src/core/cluster/events.ts";
 import { served } from "../api/served.ts";
 import { database, unit } from "../features/datasets/decisions/database.ts";
 import { buildClient, runClient } from "./flotillactl.ts";

@@ -1,6 +1,6 @@
 import "../member-features.ts";
 import type { Command } from "../../src/core/cluster/command.ts";
-import { worded } from "../../src/core/cluster/event-kinds.ts";
+import { worded } from "../../src/core/cluster/events.ts";
 import { heldUnderLease } from "../../src/core/leader/decisions/machine-loss.ts";
 import { createObservedUnits, type ObservedUnits } from "../../src/core/reconcile/observed-units.ts";
 import { isRunning, plan, type Seen, type Step } from "../../src/core/reconcile/plan.ts";

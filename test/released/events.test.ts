@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewEvent } from "../../src/api/views/event.ts";
 import { apply } from "../../src/core/cluster/apply.ts";
-import { coreWording, worded } from "../../src/core/cluster/event-kinds.ts";
+import { coreWording, worded } from "../../src/core/cluster/events.ts";
 import { failureOfMove, whyBack, whyTakenBack } from "../../src/core/cluster/placement-history.ts";
 import { restoreState } from "../../src/core/cluster/restore.ts";
 import { emptyState, loadState, saveState } from "../../src/core/cluster/state.ts";

@@ -1,4 +1,4 @@
-import { EVENTS_MAX } from "../../core/cluster/event-kinds.ts";
+import { EVENTS_MAX } from "../../core/cluster/events.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
 import type { Clock } from "../../util/clock.ts";
 import { FlotillaError } from "../../util/error.ts";

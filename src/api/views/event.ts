@@ -1,5 +1,5 @@
-import type { ClusterEvent } from "../../core/cluster/event-kinds.ts";
-import { worded } from "../../core/cluster/event-kinds.ts";
+import type { ClusterEvent } from "../../core/cluster/events.ts";
+import { worded } from "../../core/cluster/events.ts";
 import { givenName, nameMachines } from "../../core/cluster/machine-names.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
 import type { EventView } from "../contract/member.ts";

@@ -1,7 +1,7 @@
 import { type Command, InvalidArgumentError } from "commander";
 import type { Client } from "../../api/client/client.ts";
 import type { EventView } from "../../api/contract/member.ts";
-import { EVENTS_MAX } from "../../core/cluster/event-kinds.ts";
+import { EVENTS_MAX } from "../../core/cluster/events.ts";
 import { parseSpanWithUnit } from "../../core/unit/values.ts";
 import { describeError } from "../../util/error.ts";
 import { followEvents } from "../follow.ts";

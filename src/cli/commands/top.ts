@@ -4,7 +4,7 @@ import { emptyCluster, type WatchedCluster } from "../../api/client/watched-clus
 import type { MachineView } from "../../api/contract/machine.ts";
 import type { EventView } from "../../api/contract/member.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
-import { EVENTS_MAX } from "../../core/cluster/event-kinds.ts";
+import { EVENTS_MAX } from "../../core/cluster/events.ts";
 import { formatCpu, formatSize } from "../../core/unit/values.ts";
 import { callMachine, clockTime, compareNames, membersWords, plural, spanWords } from "../../page/names.ts";
 import { type Outage, outagesIn } from "../../page/outages.ts";

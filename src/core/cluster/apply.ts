@@ -17,7 +17,7 @@ import {
   request,
 } from "./command.ts";
 import { credentialCommands } from "./credentials.ts";
-import { type ClusterEvent, record, type StructuredEvent } from "./event-kinds.ts";
+import { type ClusterEvent, record, type StructuredEvent } from "./events.ts";
 import { failureCommands } from "./failures.ts";
 import { formatOfLease, leaseCommands } from "./leases.ts";
 import { machineCommands } from "./machines.ts";

@@ -1,6 +1,6 @@
 import type { Proof } from "../lease/proof.ts";
 import type { coreCommands } from "./apply.ts";
-import type { Occurrence } from "./event-kinds.ts";
+import type { Occurrence } from "./events.ts";
 import type { Answer, ClusterState } from "./state.ts";
 
 /** What a log entry changed, so that the leader revisits only those units and machines. */

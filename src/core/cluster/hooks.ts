@@ -1,7 +1,7 @@
 import { hooksOf } from "../feature.ts";
 import type { Proof } from "../lease/proof.ts";
 import type { ApplyContext, Command, CommandDefinition } from "./command.ts";
-import type { ClusterEvent, StructuredEvent, Wording } from "./event-kinds.ts";
+import type { ClusterEvent, StructuredEvent, Wording } from "./events.ts";
 import type { Move } from "./placements.ts";
 import type { Answer, ClusterState, Desired, MachineRecord, Placement, UnitRecord } from "./state.ts";
 import type { Submit, SubmittedUnit } from "./units.ts";

@@ -4,7 +4,7 @@ import { hooksOf } from "../feature.ts";
 import { formats } from "../format.ts";
 import { pauseMaxMs } from "../lease/bound.ts";
 import { type ApplyContext, decision, done, refused } from "./command.ts";
-import { record } from "./event-kinds.ts";
+import { record } from "./events.ts";
 import type { Answer, ClusterState, Granted, MachineRecord, RestoreStatus } from "./state.ts";
 
 /**

@@ -6,7 +6,7 @@ import { defaultLease, type LeaseParameters } from "../lease/bound.ts";
 import type { FenceDevice } from "../lease/fence-device.ts";
 import type { Attachment } from "../unit/attachment.ts";
 import type { MemberKeys, TokenRecord } from "./credentials.ts";
-import type { ClusterEvent } from "./event-kinds.ts";
+import type { ClusterEvent } from "./events.ts";
 import type { Failure, Rest } from "./failures.ts";
 import type { Hold, Maintenance } from "./leases.ts";
 import type { HistoryEntry } from "./placement-history.ts";

@@ -6,7 +6,7 @@ import {
   subjectOf,
 } from "../../api/contract/problem.ts";
 import { type EventId, formatId } from "../../api/views/event.ts";
-import { type ClusterEvent, worded } from "../../core/cluster/event-kinds.ts";
+import { type ClusterEvent, worded } from "../../core/cluster/events.ts";
 import { nameMachines } from "../../core/cluster/machine-names.ts";
 import type { HistoryEntry } from "../../core/cluster/placement-history.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";

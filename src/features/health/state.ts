@@ -1,5 +1,5 @@
 import { type ApplyContext, decision, done, type Held } from "../../core/cluster/command.ts";
-import type { UnitOnMachine, WithReason, Wording } from "../../core/cluster/event-kinds.ts";
+import type { UnitOnMachine, WithReason, Wording } from "../../core/cluster/events.ts";
 import { FAILURES_MAX } from "../../core/cluster/failures.ts";
 import type { StateHooks } from "../../core/cluster/hooks.ts";
 import { heldChanged, isHeld } from "../../core/cluster/placements.ts";
@@ -72,7 +72,7 @@ function noteHealth(ctx: ApplyContext, command: HealthChange): Answer {
   return done();
 }
 
-declare module "../../core/cluster/event-kinds.ts" {
+declare module "../../core/cluster/events.ts" {
   interface EventFields extends HealthEvents {}
 }
 

@@ -1,5 +1,5 @@
 import type { RequestCommand } from "../../core/cluster/command.ts";
-import { worded } from "../../core/cluster/event-kinds.ts";
+import { worded } from "../../core/cluster/events.ts";
 import { failureOfMove, whyTakenBack } from "../../core/cluster/placement-history.ts";
 import { isEmptied } from "../../core/cluster/placements.ts";
 import type { MachineRecord } from "../../core/cluster/state.ts";

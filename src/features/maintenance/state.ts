@@ -1,5 +1,5 @@
 import { type ApplyContext, decision, done, refused, request } from "../../core/cluster/command.ts";
-import type { EventFields, OfMachine, Wording } from "../../core/cluster/event-kinds.ts";
+import type { EventFields, OfMachine, Wording } from "../../core/cluster/events.ts";
 import { earlierTexts, type StateHooks } from "../../core/cluster/hooks.ts";
 import type { Answer, ClusterState } from "../../core/cluster/state.ts";
 
@@ -159,7 +159,7 @@ function releaseSlot(
   return done();
 }
 
-declare module "../../core/cluster/event-kinds.ts" {
+declare module "../../core/cluster/events.ts" {
   interface EventFields extends RebootEvents {}
 }
 

@@ -7,7 +7,7 @@ import {
   refused,
   request,
 } from "../../core/cluster/command.ts";
-import type { EventFields, OfUnit, WithReason, Wording } from "../../core/cluster/event-kinds.ts";
+import type { EventFields, OfUnit, WithReason, Wording } from "../../core/cluster/events.ts";
 import { forgetFailures } from "../../core/cluster/failures.ts";
 import { earlierTexts, type StateHooks, type UnitSubmission } from "../../core/cluster/hooks.ts";
 import { startAgain } from "../../core/cluster/placements.ts";
@@ -545,7 +545,7 @@ function recordPhase({ tell }: ApplyContext, rollout: Rollout): void {
 
 // Events, commands and hooks
 
-declare module "../../core/cluster/event-kinds.ts" {
+declare module "../../core/cluster/events.ts" {
   interface EventFields extends RolloutEvents {}
 }
 

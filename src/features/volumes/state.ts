@@ -1,5 +1,5 @@
 import { type ApplyContext, decision, done, refused, request } from "../../core/cluster/command.ts";
-import type { OfMachine, OfUnit, UnitOnMachine, Wording } from "../../core/cluster/event-kinds.ts";
+import type { OfMachine, OfUnit, UnitOnMachine, Wording } from "../../core/cluster/events.ts";
 import type { StateHooks } from "../../core/cluster/hooks.ts";
 import { awaitedMachines } from "../../core/cluster/restore.ts";
 import type { Answer, ClusterState, Placement } from "../../core/cluster/state.ts";
@@ -542,7 +542,7 @@ const machinesWith = ({ machines }: ClusterState, record: StorageRecord): string
 
 // Events
 
-declare module "../../core/cluster/event-kinds.ts" {
+declare module "../../core/cluster/events.ts" {
   interface EventFields extends VolumeEvents {}
 }
 

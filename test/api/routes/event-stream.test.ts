@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { createEventReader, type StreamMessage } from "../../../src/api/client/event-reader.ts";
 import { type History, streamEvents } from "../../../src/api/routes/event-stream.ts";
 import { formatId, numbered } from "../../../src/api/views/event.ts";
-import { type ClusterEvent, EVENTS_MAX, record } from "../../../src/core/cluster/event-kinds.ts";
+import { type ClusterEvent, EVENTS_MAX, record } from "../../../src/core/cluster/events.ts";
 import type { FlotillaError } from "../../../src/util/error.ts";
 import { createVirtualClock } from "../../tools/sim/clock.ts";
 

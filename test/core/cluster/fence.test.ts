@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { worded } from "../../../src/core/cluster/event-kinds.ts";
+import { worded } from "../../../src/core/cluster/events.ts";
 import type { FenceDevice } from "../../../src/core/lease/fence-device.ts";
 import { machine, testCluster } from "./state.ts";
 

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { worded } from "../../../src/core/cluster/event-kinds.ts";
+import { worded } from "../../../src/core/cluster/events.ts";
 import { movingTo } from "../../../src/core/schedule/wanted.ts";
 import { sleep } from "../../../src/util/clock.ts";
 import { leading } from "./leading.ts";

@@ -4,11 +4,11 @@ import type {
   UnitOnMachine,
   WithReason,
   Wording,
-} from "../../../core/cluster/event-kinds.ts";
+} from "../../../core/cluster/events.ts";
 import { formatTimeSpan } from "../../../core/unit/values.ts";
 import type { DataLocation } from "./dataset.ts";
 
-declare module "../../../core/cluster/event-kinds.ts" {
+declare module "../../../core/cluster/events.ts" {
   interface EventFields extends DatasetEvents {}
 }
 

@@ -4,13 +4,13 @@ import type {
   UnitOnMachine,
   WithReason,
   Wording,
-} from "../../../core/cluster/event-kinds.ts";
+} from "../../../core/cluster/events.ts";
 import type { StateHooks } from "../../../core/cluster/hooks.ts";
 import { keptAside } from "../../datasets/state/events.ts";
 import { replicaSetCommands, replicaSetsOfOldCluster } from "./replica-sets.ts";
 import type { FollowMethod } from "./succession.ts";
 
-declare module "../../../core/cluster/event-kinds.ts" {
+declare module "../../../core/cluster/events.ts" {
   interface EventFields extends ReplicaSetEvents {}
 }
 

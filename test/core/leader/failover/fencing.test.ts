@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Command } from "../../../../src/core/cluster/command.ts";
-import { worded } from "../../../../src/core/cluster/event-kinds.ts";
+import { worded } from "../../../../src/core/cluster/events.ts";
 import { createFencing, findSignOfLife } from "../../../../src/core/leader/fencing.ts";
 import type { FenceAction, FenceDevice } from "../../../../src/core/lease/fence-device.ts";
 import type { ReachReport } from "../../../../src/core/machine/probes/ssh-port.ts";

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { worded } from "../../../../src/core/cluster/event-kinds.ts";
+import { worded } from "../../../../src/core/cluster/events.ts";
 import { machine } from "../../cluster/state.ts";
 import { leading } from "../leading.ts";
 

@@ -1,4 +1,4 @@
-import { worded } from "../../../../src/core/cluster/event-kinds.ts";
+import { worded } from "../../../../src/core/cluster/events.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
 export const [unit, saver, restorer] = ["db.service", "db-backup.service", "db-restore.service"];

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createClient } from "../../../../src/api/client/client.ts";
-import { worded } from "../../../../src/core/cluster/event-kinds.ts";
+import { worded } from "../../../../src/core/cluster/events.ts";
 import { restoreInto } from "../../../../src/features/datasets/commands/backup.ts";
 import { systemClock } from "../../../../src/util/clock.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";

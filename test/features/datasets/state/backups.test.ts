@@ -2,7 +2,7 @@ import "../../../member-features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewBackup } from "../../../../src/api/views/unit.ts";
-import { worded } from "../../../../src/core/cluster/event-kinds.ts";
+import { worded } from "../../../../src/core/cluster/events.ts";
 import { loadState, saveState } from "../../../../src/core/cluster/state.ts";
 import { createView } from "../../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";

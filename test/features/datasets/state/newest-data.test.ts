@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { worded } from "../../../../src/core/cluster/event-kinds.ts";
+import { worded } from "../../../../src/core/cluster/events.ts";
 import { placementNumberOf } from "../../../../src/core/cluster/placement-history.ts";
 import { loadState, saveState } from "../../../../src/core/cluster/state.ts";
 import type { DataOrigin } from "../../../../src/features/datasets/state/dataset.ts";

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { worded } from "../../../../src/core/cluster/event-kinds.ts";
+import { worded } from "../../../../src/core/cluster/events.ts";
 import { viewVolumes } from "../../../../src/features/volumes/routes/hooks.ts";
 import type { CopiesAnswer } from "../../../../src/features/volumes/state.ts";
 import { leading } from "../../../core/leader/leading.ts";

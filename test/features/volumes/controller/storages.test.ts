@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { worded } from "../../../../src/core/cluster/event-kinds.ts";
+import { worded } from "../../../../src/core/cluster/events.ts";
 import { viewVolumes } from "../../../../src/features/volumes/routes/hooks.ts";
 import { type Leading, leading } from "../../../core/leader/leading.ts";
 import { directory } from "../scripts/directory.ts";

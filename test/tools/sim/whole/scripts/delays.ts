@@ -1,4 +1,4 @@
-import { worded } from "../../../../../src/core/cluster/event-kinds.ts";
+import { worded } from "../../../../../src/core/cluster/events.ts";
 import { crashMember, startMember } from "../member.ts";
 import { disk, lonely, reachable, type UnitText } from "../units.ts";
 import { database, scripted, type Tools } from "./script.ts";
