@@ -31,7 +31,7 @@ export interface UnitRecord {
 }
 
 /** A unit's file and its attached files. */
-export type Contents = Pick<UnitRecord, "text" | "hash" | "files">;
+export type Definition = Pick<UnitRecord, "text" | "hash" | "files">;
 
 /**
  * - `enrolled`: no leader has registered there yet.

@@ -1,4 +1,4 @@
-import type { ClusterState, Contents, UnitRecord } from "../cluster/state.ts";
+import type { ClusterState, Definition, UnitRecord } from "../cluster/state.ts";
 import type { Attachment } from "../unit/attachment.ts";
 import type { Reservation } from "../unit/flotilla.ts";
 import { parseUnitName } from "../unit/name.ts";
@@ -132,10 +132,10 @@ export function createTally() {
   };
 }
 
-const parsed = new WeakMap<Contents, Unit>();
+const parsed = new WeakMap<Definition, Unit>();
 
 /** Parses a stored definition, with a cache. `name` is any unit that has this definition. */
-export function parseContents(name: string, definition: Contents): Unit {
+export function parseDefinition(name: string, definition: Definition): Unit {
   const unit = parsed.get(definition) ?? parseUnit(name, definition.text, name, definition.files);
   parsed.set(definition, unit);
   return unit;
@@ -154,5 +154,5 @@ export function isUnverified({ state }: View, name: string): boolean {
 /** The definition of a unit on a machine. During its rollout, a global unit has two. */
 export function definitionOn({ state, catalog }: View, name: string, machine: string): Unit | undefined {
   const record = recordOn(state, name, machine);
-  return record && record !== state.units.get(name) ? parseContents(name, record) : catalog.get(name);
+  return record && record !== state.units.get(name) ? parseDefinition(name, record) : catalog.get(name);
 }

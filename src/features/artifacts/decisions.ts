@@ -1,6 +1,6 @@
-import type { Contents, MachineRecord } from "../../core/cluster/state.ts";
+import type { Definition, MachineRecord } from "../../core/cluster/state.ts";
 import { unmatchedMetadata } from "../../core/schedule/constraint.ts";
-import { parseContents, type View } from "../../core/schedule/view.ts";
+import { parseDefinition, type View } from "../../core/schedule/view.ts";
 import { wholeText } from "../../core/unit/attachment.ts";
 import { environmentFilesOf } from "../../core/unit/environment-file.ts";
 import { ownFileSystem } from "../../core/unit/mount.ts";
@@ -195,9 +195,9 @@ export function useOf(unit: Unit | undefined): ArtifactUse[] {
   return artifact && unit ? [{ artifact, unit }] : [];
 }
 
-const useIn = (name: string, contents: Contents | undefined): ArtifactUse[] =>
+const useIn = (name: string, contents: Definition | undefined): ArtifactUse[] =>
   contents && mentionsArtifact(wholeText(contents.text, contents.files))
-    ? useOf(parseContents(name, contents))
+    ? useOf(parseDefinition(name, contents))
     : [];
 
 /** The artifacts of a unit's present definition, and of those to which it can be rolled back. */

@@ -1,4 +1,4 @@
-import type { Contents, UnitRecord } from "../../core/cluster/state.ts";
+import type { Definition, UnitRecord } from "../../core/cluster/state.ts";
 import type { Situation } from "../../core/leader/decisions/situation.ts";
 import { statusOn } from "../../core/leader/decisions/status.ts";
 import type { DecisionHooks } from "../../core/schedule/hooks.ts";
@@ -236,18 +236,18 @@ export function reversal(facts: RolloutFacts, rollout: Rollout, reason: string):
 function changeOf(
   { changes, contents }: Rollout,
   unit: string,
-): Readonly<Record<"from" | "to", Contents | undefined>> {
+): Readonly<Record<"from" | "to", Definition | undefined>> {
   const change = changes[unit] ?? changes[parseUnitName(unit).template ?? ""];
   return { from: contents[change?.from ?? -1], to: contents[change?.to ?? -1] };
 }
 
-function hasDefinition({ state }: View, unit: string, definition: Contents | undefined): boolean {
+function hasDefinition({ state }: View, unit: string, definition: Definition | undefined): boolean {
   const record = state.units.get(unit);
   return record && definition ? isSame(record, definition) : false;
 }
 
 /** The definition that a unit gets in its step. A unit that another command has changed or destroyed is left alone. */
-export function targetOf(view: View, rollout: Rollout, unit: string): Contents | undefined {
+export function targetOf(view: View, rollout: Rollout, unit: string): Definition | undefined {
   const { from, to } = changeOf(rollout, unit);
   if (rollout.phase === "reverting") return hasDefinition(view, unit, to) ? from : undefined;
   return (from ? hasDefinition(view, unit, from) : !view.state.units.has(unit)) ? to : undefined;

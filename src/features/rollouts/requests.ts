@@ -1,5 +1,5 @@
 import type { Command, CommandOf } from "../../core/cluster/command.ts";
-import type { Answer, Contents, Desired } from "../../core/cluster/state.ts";
+import type { Answer, Definition, Desired } from "../../core/cluster/state.ts";
 import { hooksOf } from "../../core/feature.ts";
 import { servingStatusOn } from "../../core/leader/decisions/status.ts";
 import type { Leader } from "../../core/leader/leader.ts";
@@ -132,8 +132,8 @@ export async function planRelease(
     isChange(view, unit),
   );
   const indexes = new Map<string, number>();
-  const contents: Contents[] = [];
-  const indexOf = ({ text, hash, files = [] }: Contents): number => {
+  const contents: Definition[] = [];
+  const indexOf = ({ text, hash, files = [] }: Definition): number => {
     const key = JSON.stringify([text, files]);
     const index = indexes.get(key) ?? contents.push({ text, hash, ...(files.length > 0 && { files }) }) - 1;
     indexes.set(key, index);

@@ -11,7 +11,7 @@ import type { EventFields, OfUnit, WithReason, Wording } from "../../core/cluste
 import { forgetFailures } from "../../core/cluster/failures.ts";
 import { earlierTexts, type StateHooks, type UnitSubmission } from "../../core/cluster/hooks.ts";
 import { startAgain } from "../../core/cluster/placements.ts";
-import type { Answer, ClusterState, Contents, Desired, UnitRecord } from "../../core/cluster/state.ts";
+import type { Answer, ClusterState, Definition, Desired, UnitRecord } from "../../core/cluster/state.ts";
 import { type SetDesired, type Submit, setDesired, submit } from "../../core/cluster/units.ts";
 import { supports } from "../../core/format.ts";
 import { FlotillaError } from "../../util/error.ts";
@@ -81,7 +81,7 @@ interface FormerRevision extends Revision {
 }
 
 /** An earlier definition. Equal definitions are stored once, even if they belong to different units. */
-interface SharedDefinition extends Contents {
+interface SharedDefinition extends Definition {
   /** The number of revisions that refer to it. */
   readonly uses: number;
 }
@@ -89,20 +89,20 @@ interface SharedDefinition extends Contents {
 /** The limit for all earlier definitions together. They are part of every snapshot, which is written in one piece. */
 export const FORMER_CHARACTERS_MAX = 4_000_000;
 
-export const isSame = (one: Contents, other: Contents): boolean =>
+export const isSame = (one: Definition, other: Definition): boolean =>
   one.text === other.text && JSON.stringify(one.files ?? []) === JSON.stringify(other.files ?? []);
 
 /** The key depends on secrets, so it is never shown. */
-const keyOf = ({ text, files = [] }: Pick<Contents, "text" | "files">): string =>
+const keyOf = ({ text, files = [] }: Pick<Definition, "text" | "files">): string =>
   createHash("sha256")
     .update(JSON.stringify([text, files]))
     .digest("base64url");
 
-const lengthOf = ({ text, files = [] }: Contents): number =>
+const lengthOf = ({ text, files = [] }: Definition): number =>
   files.reduce((length, file) => length + file.text.length, text.length);
 
 /** Adds a reference to a definition, and returns its key. */
-function share(state: ClusterState, { text, hash, files }: Contents): string {
+function share(state: ClusterState, { text, hash, files }: Definition): string {
   const contents = { text, hash, ...(files === undefined ? {} : { files }) };
   const key = keyOf(contents);
   const known = state.formerContents.get(key);
@@ -127,8 +127,8 @@ type RevisionField = Pick<UnitRecord, "revision">;
 const formerOf = (state: ClusterState, unit: string): readonly FormerRevision[] =>
   state.formerRevisions.get(unit) ?? [];
 
-const definitionOf = (state: ClusterState, { contents }: FormerRevision): Contents =>
-  state.formerContents.get(contents) as Contents;
+const definitionOf = (state: ClusterState, { contents }: FormerRevision): Definition =>
+  state.formerContents.get(contents) as Definition;
 
 const nextNumber = (state: ClusterState, unit: string, present?: Revision): number =>
   1 + Math.max(present?.number ?? 0, ...formerOf(state, unit).map(({ number }) => number));
@@ -151,7 +151,7 @@ function sameRevision({ state, at }: ApplyContext, known: Known, desired: Desire
 function newRevision(
   { state, at }: ApplyContext,
   known: UnitRecord | undefined,
-  next: Contents & Pick<UnitRecord, "desired">,
+  next: Definition & Pick<UnitRecord, "desired">,
 ): RevisionField {
   if (state.format < REVISIONS_FORMAT) return {};
   const notKept = known?.trial && (earlierTexts(state).superseded ?? "replaced before it was verified");
@@ -165,7 +165,7 @@ function newRevision(
 function formerRevision(
   { state }: ApplyContext,
   known: UnitRecord,
-  former: Contents,
+  former: Definition,
   reason: string,
 ): RevisionField {
   const { restored } = state.format < REVISIONS_FORMAT ? {} : switchRevision(state, known, former, reason);
@@ -176,7 +176,7 @@ function formerRevision(
 function switchRevision(
   state: ClusterState,
   known: UnitRecord,
-  next: Contents,
+  next: Definition,
   notKept: string | undefined,
 ): { readonly number: number; readonly restored: FormerRevision | undefined } {
   const present = startedRevision(state, known);
@@ -193,7 +193,7 @@ function forgetRevisions(state: ClusterState, unit: string): void {
 }
 
 /** Removes and returns the earlier revision with this definition, which is becoming current again. */
-function removeMatching(state: ClusterState, unit: string, contents: Contents): FormerRevision | undefined {
+function removeMatching(state: ClusterState, unit: string, contents: Definition): FormerRevision | undefined {
   const found = formerOf(state, unit).find((one) => isSame(definitionOf(state, one), contents));
   if (found) drop(state, unit, found);
   return found;
@@ -227,7 +227,7 @@ function archive(state: ClusterState, known: UnitRecord, revision: Omit<FormerRe
 
 /** A revision with its definition. */
 export interface KnownRevision extends Revision {
-  readonly contents: Contents;
+  readonly contents: Definition;
   readonly isPresent: boolean;
   readonly notKept?: string;
 }
@@ -271,7 +271,7 @@ export const revisionNotFound = (
 interface Verification {
   /** The generation of the request. The units of one request are accepted or rolled back together. */
   readonly since: number;
-  readonly former: Contents;
+  readonly former: Definition;
   /** For an instance of a replica set, the generations of its placement before and after the change. */
   readonly starts?: { readonly former: number; readonly tried: number };
 }
@@ -304,7 +304,7 @@ function submitRevisions(ctx: ApplyContext, { onTrial = [] }: Submit): UnitSubmi
 }
 
 /** If a verification is already in progress, the rollback target remains the last accepted definition. */
-function verificationOf(known: UnitRecord, given: Contents, since: number): Verification | undefined {
+function verificationOf(known: UnitRecord, given: Definition, since: number): Verification | undefined {
   const { text, hash, files } = known;
   const former = known.trial?.former ?? { text, hash, ...(files === undefined ? {} : { files }) };
   return isSame(former, given) ? undefined : { since, former };
@@ -374,7 +374,7 @@ function endVerification(ctx: ApplyContext, { units, goesBack, reason, again }: 
 }
 
 /** Restores an earlier definition, and records why the current one was not kept. */
-function revertUnit(ctx: ApplyContext, record: UnitRecord, contents: Contents, reason: string): void {
+function revertUnit(ctx: ApplyContext, record: UnitRecord, contents: Definition, reason: string): void {
   const { state } = ctx;
   const { name, desired, hasDataDelay } = record;
   forgetFailures(ctx, name);
@@ -430,7 +430,7 @@ export interface RolloutPlan {
   /** Indexes into `contents`, by unit. A rolling restart has no changes. */
   readonly changes: Readonly<Record<string, { readonly from?: number; readonly to: number }>>;
   /** Emptied when the rollout ends, because they include secrets. */
-  readonly contents: readonly Contents[];
+  readonly contents: readonly Definition[];
   readonly acceptsDataLoss?: true;
 }
 
