@@ -2,6 +2,7 @@ import { closureOf } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import { dataKinds } from "../options/kinds.ts";
 import type { BackupAnswer } from "../routes/backup.ts";
 import { type BackupRoles, backupRolesOf, verifierOf } from "./spec.ts";
 
@@ -126,7 +127,7 @@ function machinesOf({ state }: View, { unit, by }: BackupRoles): string[] {
 /** Kinds that differ only in how a snapshot is taken count as one. */
 function kindOf(view: View, { by }: BackupRoles): string | undefined {
   const kind = /^Environment=BACKUP_KIND=([\w-]+)$/m.exec(textOf(view, by))?.[1];
-  return kind === "freeze" ? "files" : kind?.replace(/-replicated$/, "");
+  return kind && (dataKinds.get(kind)?.sameFormAs ?? kind.replace(/-replicated$/, ""));
 }
 
 const hasOwnHook = (view: View, roles: BackupRoles): boolean =>

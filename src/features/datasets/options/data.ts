@@ -10,6 +10,7 @@ import {
   wordsOf,
 } from "../../../core/unit/parse-context.ts";
 import { normalizePath, parseBoolean, parseTimeSpan } from "../../../core/unit/values.ts";
+import { kindNames } from "./kinds.ts";
 
 export type StandbyMethod = "restic" | "btrfs";
 
@@ -39,7 +40,6 @@ export interface DataOptions {
 export const poolDirectory = "/var/lib/flotilla-pool";
 
 const section = "X-Flotilla";
-const kinds = ["files", "redis", "redis-rdb", "postgresql", "mariadb", "freeze"];
 const defaultKeep = ["--keep-last=20", "--keep-hourly=24", "--keep-daily=14"];
 
 /** The names of the units that the cluster derives for a service with Data=. */
@@ -120,7 +120,7 @@ function readDeclaration(ctx: OptionContext, isReplicated: boolean): DataOptions
   return {
     directory,
     directories,
-    kind: readOption(ctx, "DataKind", (text) => kinds.find((kind) => kind === text)) ?? "files",
+    kind: readOption(ctx, "DataKind", (text) => kindNames.find((kind) => kind === text)) ?? "files",
     standby,
     repository: backup === "yes" ? undefined : backup,
     secret: backup || standby === "restic" ? secret : undefined,

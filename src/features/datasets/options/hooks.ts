@@ -17,8 +17,13 @@ import {
   warnOfRepositoryPassword,
 } from "./backup.ts";
 import { type DataOptions, derivedNames, formatOfData, isDerived, readData } from "./data.ts";
-import type { VolumeDefinition } from "./state-directories.ts";
-import { readOwnState, readVolumeDefinitions, type StateDirectory } from "./state-directories.ts";
+import { describeKinds, kindNames } from "./kinds.ts";
+import {
+  readOwnState,
+  readVolumeDefinitions,
+  type StateDirectory,
+  type VolumeDefinition,
+} from "./state-directories.ts";
 
 declare module "../../../core/unit/flotilla.ts" {
   interface FlotillaOptions {
@@ -77,10 +82,8 @@ const dataOptions: readonly FlotillaOption[] = [
   {
     name: "DataKind",
     value: "KIND",
-    example: "DataKind=postgresql (or files, redis, redis-rdb, mariadb, freeze)",
-    meaning:
-      "How the first data directory is saved consistently: files (the default; any files, including SQLite databases), redis, " +
-      "redis-rdb, postgresql, mariadb or freeze.",
+    example: `DataKind=postgresql (or ${kindNames.filter((name) => name !== "postgresql").join(", ")})`,
+    meaning: `How the first data directory is saved consistently: ${describeKinds()}.`,
   },
   {
     name: "DataBackup",

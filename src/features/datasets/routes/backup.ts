@@ -14,6 +14,7 @@ import { shareFinding } from "../controller.ts";
 import { checkRestoreInto, chooseSnapshot, mountsNeededBy, restoreTargetOf } from "../decisions/restore.ts";
 import { type BackupRoles, backupRolesOf, recordOf, verifierOf } from "../decisions/spec.ts";
 import { archivedBy, derivedNames } from "../options/data.ts";
+import { dataKinds } from "../options/kinds.ts";
 import { type BackupOperation, type IntoTarget, snapshotsIn } from "../scripts/backup-commands.ts";
 import { backupView } from "./backup-view.ts";
 
@@ -273,7 +274,10 @@ function expectPointInTime(leading: Leading, roles: BackupRoles, action: string)
   const restore = isReplicated(leading, roles.unit) ? roles.by : restorerOf(roles);
   const text = leading.leader.view.catalog.get(verifierOf(roles) ?? roles.by)?.text ?? "";
   if (
-    hasLine(text, /^Environment=BACKUP_KIND=postgresql(-replicated)?$/) &&
+    [...dataKinds].some(
+      ([name, kind]) =>
+        kind.hasPointInTimeRecovery && hasLine(text, new RegExp(`^Environment=BACKUP_KIND=${name}$`)),
+    ) &&
     !hasLine(text, /^Environment="?(RESTORE_AFTER|BACKUP_KEY)=/)
   )
     return;

@@ -1,8 +1,8 @@
-import type { Unit } from "../../../core/unit/unit.ts";
-import { type GivenFile, parseUnitWith } from "../../../core/unit/unit.ts";
+import { type GivenFile, parseUnitWith, type Unit } from "../../../core/unit/unit.ts";
 import { parentPath } from "../../../core/unit/values.ts";
 import { quote, quoteExec, resticFunction, resticThroughLogin } from "../../../template/filter.ts";
 import { type DataOptions, derivedNames, type StandbyMethod } from "../options/data.ts";
+import { dataKinds } from "../options/kinds.ts";
 import type { DatasetPaths } from "../state/dataset.ts";
 import { btrfsScript, programLines } from "./program.ts";
 
@@ -155,9 +155,11 @@ ExecStart=${call("restore")}`,
   };
 }
 
-/** Only the running service can make a dump, and the hook `before` may make one. */
+/** A `before` hook may need the running service, for example to make a dump. */
 const savesStopped = ({ kind, hooks }: DataOptions): string =>
-  kind === "mariadb" || hooks.before !== undefined ? "" : "Environment=BACKUP_STOPPED=no";
+  dataKinds.get(kind)?.needsRunningService || hooks.before !== undefined
+    ? ""
+    : "Environment=BACKUP_STOPPED=no";
 
 const expire = (keep: readonly string[]): string => (keep.length > 0 ? call("expire", "1440", ...keep) : "");
 

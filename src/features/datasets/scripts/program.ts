@@ -1,41 +1,34 @@
 import { FlotillaError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
+import { dataKinds } from "../options/kinds.ts";
 
-/** The scripts that hold the hooks of each kind of data. */
-const hooks: Readonly<Record<string, readonly string[]>> = {
-  files: [],
-  redis: ["ownership", "kinds/redis"],
-  "redis-rdb": ["ownership", "kinds/redis"],
-  postgresql: ["ownership", "kinds/postgresql"],
-  "postgresql-replicated": ["ownership", "kinds/postgresql", "kinds/postgresql-replicated"],
-  mariadb: ["ownership", "kinds/mariadb"],
-  freeze: ["kinds/freeze"],
-};
-
+const kindScripts = [...dataKinds.values()].flatMap(({ scripts }) => scripts);
 const save = ["restic", "layout", "pause", "snapshot", "mirror", "save"];
-const store = ["restic", "layout", "sqlite", "store", ...new Set(Object.values(hooks).flat())];
+const store = ["restic", "layout", "sqlite", "store", ...new Set(kindScripts)];
 const restore = ["restic", "layout", "mount", "restore"];
 
-/** The scripts of each program, besides common.sh and the hooks. */
-const programs: Readonly<Record<string, readonly string[]>> = {
-  save,
-  restore,
-  archive: [...save, "archive"],
-  "restore-archive": [...restore, "restore-archive"],
-  mount: ["layout", "mount"],
-  "restore-dump": ["restic", "ownership", "restore-dump"],
-  "postgresql-start": ["ownership", "postgresql-start"],
-  request: ["request"],
-  store,
-  into: [...store, "request", "into"],
-};
+/** The scripts of each program, besides common.sh and those of the kind. */
+const programs = new Map(
+  Object.entries({
+    save,
+    restore,
+    archive: [...save, "archive"],
+    "restore-archive": [...restore, "restore-archive"],
+    mount: ["layout", "mount"],
+    "restore-dump": ["restic", "ownership", "restore-dump"],
+    "postgresql-start": ["ownership", "postgresql-start"],
+    request: ["request"],
+    store,
+    into: [...store, "request", "into"],
+  }),
+);
 
-function lookUp(table: typeof hooks, key: string, noun: string): readonly string[] {
-  const found = Object.hasOwn(table, key) ? table[key] : undefined;
+function lookUp<T>(table: ReadonlyMap<string, T>, key: string, noun: string): T {
+  const found = table.get(key);
   if (found) return found;
   throw new FlotillaError(
     "template-parameter-invalid",
-    `${noun} ${JSON.stringify(key)} is not one of ${Object.keys(table).join(", ")}`,
+    `${noun} ${JSON.stringify(key)} is not one of ${[...table.keys()].join(", ")}`,
   );
 }
 
@@ -50,8 +43,8 @@ const scriptOf = (name: string, release: Release): string =>
 
 /** The scripts that define the functions of a program. */
 export const programScripts = (program: string, kind = "files", release: Release = {}): string[] =>
-  ["common", ...lookUp(programs, program, "program"), ...lookUp(hooks, kind, "kind")].map((name) =>
-    scriptOf(name, release),
+  ["common", ...lookUp(programs, program, "program"), ...lookUp(dataKinds, kind, "kind").scripts].map(
+    (name) => scriptOf(name, release),
   );
 
 /** A program for `sh -e`, without comments. Its first argument names the function to call. */
