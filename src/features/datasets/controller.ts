@@ -13,23 +13,10 @@ import type { View } from "../../core/schedule/view.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { createRecoveryController, type RecoveryController } from "../health/controller.ts";
 import { decideDataReturn } from "../health/decisions/health.ts";
-import { backupUnitsInGroup, futureBackupUnit, lastBackupBy } from "./decisions/final-backup.ts";
+import { backupUnitsInGroup, backupRolesOf, verifierOf } from "./decisions/spec.ts";
+import { futureBackupUnit, lastBackupBy } from "./decisions/final-backup.ts";
 import { holdingData, isWithinLimit, lossesOfMove, refuseLosses } from "./decisions/placement.ts";
-import {
-  type Cleanup,
-  type DueVerification,
-  decideBackup,
-  decideCleanup,
-  decideCopyPlace,
-  decideDataset,
-  decideFirstRun,
-  decideVerification,
-  type Grant,
-  grantsOn,
-  needsKey,
-  OVERLAP_MS,
-} from "./decisions/replication.ts";
-import { backupRolesOf, verifierOf } from "./decisions/spec.ts";
+import { type Cleanup, type DueVerification, decideBackup, decideCleanup, decideCopyPlace, decideDataset, decideFirstRun, decideVerification, type Grant, grantsOn, needsKey, OVERLAP_MS } from "./decisions/replication.ts";
 import { type BackupOperation, snapshotsIn } from "./scripts/backup-commands.ts";
 import { dataOf, leftBy, noteLastPlacement } from "./scripts/data-marks.ts";
 import { accessFiles } from "./scripts/storage.ts";

@@ -34,7 +34,6 @@ import {
   maxDataLossMs,
   upgradeRemedy,
 } from "./decisions/data-loss.ts";
-import { isRestored } from "./decisions/final-backup.ts";
 import {
   type Dataset,
   findDataset,
@@ -51,7 +50,7 @@ import {
   refuseLosses,
   whyWaiting,
 } from "./decisions/placement.ts";
-import { restorerOf } from "./decisions/spec.ts";
+import { isRestored, requiredRestoreUnitOf } from "./decisions/spec.ts";
 import { refuseMissingPassword } from "./options/backup.ts";
 import { archivedBy, derivedNames, isDerived, poolDirectory, type StandbyMethod } from "./options/data.ts";
 import type { StateDirectory } from "./options/state-directories.ts";
@@ -397,7 +396,7 @@ function howToCover(catalog: Catalog, unit: Unit, path: string, declared: readon
   const inner = declared.find((one) => isBelow(one, path));
   if (inner !== undefined) return `replace Data=${inner} with Data=${path}`;
   if (flotilla.data) return `add Data=${path} to [X-Flotilla], or ${mount}`;
-  const restorer = restorerOf(catalog, name);
+  const restorer = requiredRestoreUnitOf(catalog, name);
   if (restorer !== undefined) return `keep it below the directory that ${restorer} restores, or ${mount}`;
   const disposable = "if the data is disposable, set MaxDataLoss=infinity";
   // Data= is not valid in these units.

@@ -1,14 +1,12 @@
 import { type Catalog, closureOf } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
-import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
 import { matchGlob } from "../../../core/unit/glob.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { isBelow, normalizePath } from "../../../core/unit/values.ts";
 import { isPassing, type StateDirectory } from "../options/state-directories.ts";
 import type { DatasetPaths } from "../state/dataset.ts";
-import { backupUnitsInGroup, isRestored } from "./final-backup.ts";
-import { restorerOf } from "./spec.ts";
+import { isRestored, requiredRestoreUnitOf, restoredDirectoriesOf, specOf } from "./spec.ts";
 
 /** What a unit would lack if its machine were lost now and it started elsewhere. */
 export type DataLoss =
@@ -68,7 +66,10 @@ export function uncoveredStateOf(catalog: Catalog, name: string): StateDirectory
   const unit = catalog.get(name);
   if (!unit || unit.ownState.length === 0 || unit.isTemplate || unit.fleet.isGlobal) return [];
   const needed = closureOf(name, catalog.requirements).flatMap((one) => catalog.get(one) ?? []);
-  const covered = [...needed.flatMap(({ mount }) => mount?.where ?? []), ...savedWith(catalog, unit)];
+  const covered = [
+    ...needed.flatMap(({ mount }) => mount?.where ?? []),
+    ...restoredDirectoriesOf(catalog, unit),
+  ];
   return unit.ownState
     .flatMap((directory) => locate(directory, needed))
     .filter((directory) => !covered.some((path) => isWithin(directory, path)));
@@ -115,7 +116,7 @@ export function descriptionOf(directory: StateDirectory): { description?: string
 }
 
 const hasCopies = (catalog: Catalog, { name, flotilla }: Unit): boolean =>
-  (flotilla.primary ?? flotilla.data ?? restorerOf(catalog, name)) !== undefined;
+  (flotilla.primary ?? flotilla.data ?? requiredRestoreUnitOf(catalog, name)) !== undefined;
 
 /** It never runs elsewhere, or is one of several instances that each have a copy of their own. */
 function isLocalByDesign(unit: Unit | undefined): boolean {
@@ -125,24 +126,6 @@ function isLocalByDesign(unit: Unit | undefined): boolean {
   const isSibling = (glob: string): boolean => matchGlob(glob, name) || glob.startsWith(`${prefix}@`);
   const isOneOfMany = template !== undefined && fleet.conflicts.some(isSibling);
   return fleet.machineId !== undefined || isOneOfMany || flotilla.maxPerMachine !== undefined;
-}
-
-/**
- * The directories that are restored wherever the unit's group starts. Derived units survive an upgrade, so they, and not Data=,
- * say what is saved.
- */
-function savedWith(catalog: Catalog, { name, flotilla }: Unit): readonly string[] {
-  const helpers = backupUnitsInGroup(catalog, name).flatMap((one) => catalog.get(one) ?? []);
-  const pathsOf = ({ flotilla: { backupMounts, backupDirectory } }: Unit) =>
-    backupMounts ?? (backupDirectory === undefined ? undefined : [backupDirectory]);
-  const restored = helpers.flatMap((helper) => {
-    const { restores } = helper.flotilla;
-    if (restores === undefined || !catalog.requirements(restores).has(helper.name)) return [];
-    const backup = helpers.find((one) => one.flotilla.backup?.of === restores);
-    // A hand-written restore unit that names no directory is taken at its word.
-    return pathsOf(helper) ?? (backup && pathsOf(backup)) ?? (restores === name ? ["/"] : []);
-  });
-  return flotilla.primary ? [...restored, flotilla.primary.data.directory] : restored;
 }
 
 /** Another unit may define where a named volume is. */
@@ -157,48 +140,32 @@ function locate(directory: StateDirectory, needed: readonly Unit[]): StateDirect
 export const isWithin = ({ kind, text, privatePath = text }: StateDirectory, path: string): boolean =>
   kind !== "container" && (isBelow(text, path) || isBelow(privatePath, path));
 
-/** The options of the units that back up or restore a service. */
-function keepersOf({ catalog }: View, unit: string): FlotillaOptions[] {
-  const options = backupUnitsInGroup(catalog, unit).flatMap((name) => catalog.get(name)?.flotilla ?? []);
-  return options.filter(({ backup, restores }) => (restores ?? backup?.of) === unit);
-}
-
 /**
  * Whether the rules against data loss apply: the service's data are on its machine's disk, and its units show that they
  * matter. StateDirectory= alone does not, because many services keep only caches there.
  */
 export function isProtected(view: View, unit: string): boolean {
-  if (isRestored(view, unit)) return true;
   const { catalog } = view;
+  const spec = specOf(catalog, unit);
+  if (spec.isRestored) return true;
   const { exclusive, maxDataLossMs, primary } = catalog.get(unit)?.flotilla ?? {};
   if (maxDataLossMs === Number.POSITIVE_INFINITY) return false;
-  const keepers = keepersOf(view, unit);
-  if (ownStateOf(catalog, unit))
-    return exclusive === true || maxDataLossMs !== undefined || keepers.length > 0;
+  if (ownStateOf(catalog, unit)) return exclusive === true || maxDataLossMs !== undefined || spec.isManaged;
   // Containers are exclusive for other reasons, and their volumes are often caches or on a NAS. Only a limit shows that they matter.
   const hasVolume = () => lostStateOf(catalog, unit).some(({ kind }) => kind === "bind" || kind === "volume");
   if (maxDataLossMs !== undefined && !primary && hasVolume()) return true;
   const isMounted = () => closureOf(unit, catalog.requirements).some((name) => catalog.get(name)?.mount);
-  return keepers.some(({ backupDirectory }) => backupDirectory !== undefined) && !isMounted();
+  return spec.directory !== undefined && !isMounted();
 }
 
 /** How many milliseconds of writes a failover may lose without consent. */
-export function maxDataLossMs(view: View, unit: string): number {
-  const own = view.catalog.get(unit)?.flotilla.maxDataLossMs;
-  const keepers = isRestored(view, unit) ? keepersOf(view, unit) : [];
-  return own ?? Math.min(...keepers.flatMap((one) => one.maxDataLossMs ?? one.backup?.maxAgeMs ?? []));
-}
+export const maxDataLossMs = ({ catalog }: View, unit: string): number =>
+  catalog.get(unit)?.flotilla.maxDataLossMs ?? specOf(catalog, unit).defaultMaxDataLossMs;
 
 /** Where a service keeps its data according to the unit files. */
-export function declaredPaths(view: View, unit: string): DatasetPaths | undefined {
-  const { catalog } = view;
-  const keepers = keepersOf(view, unit);
-  const directory =
-    keepers.find((one) => one.backupDirectory)?.backupDirectory ??
-    ownStateOf(catalog, unit)?.text ??
-    catalog.get(unit)?.mount?.where;
+export function declaredPaths({ catalog }: View, unit: string): DatasetPaths | undefined {
+  const { directory: saved, mounts, standbyRepository: repository } = specOf(catalog, unit);
+  const directory = saved ?? ownStateOf(catalog, unit)?.text ?? catalog.get(unit)?.mount?.where;
   if (directory === undefined) return undefined;
-  const repository = keepers.find(({ backup }) => backup?.isForMachine)?.backup?.repository;
-  const mounts = keepers.find((one) => one.backupMounts)?.backupMounts;
   return { directory, ...(repository?.startsWith("/") && { repository }), ...(mounts && { mounts }) };
 }

@@ -7,17 +7,12 @@ import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
 import type { UnitState } from "../../../core/machine/link.ts";
 import { isRunning, type Seen } from "../../../core/reconcile/plan.ts";
-import { groupFilter } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isLossAccepted } from "../state/dataset.ts";
+import { backupUnitsInGroup, isRestored, specOf } from "./spec.ts";
 
 /** How long a service may be down for its last backup, in milliseconds. */
 export const LAST_BACKUP_MS_MAX = 60_000;
-
-/** The backup and restore units in a unit's group. */
-export const backupUnitsInGroup = groupFilter(
-  ({ flotilla }) => flotilla.backup !== undefined || flotilla.restores !== undefined,
-);
 
 /** The backup that is needed before a unit that saves another one may leave its machine. */
 interface LastBackup {
@@ -65,15 +60,9 @@ export const isBackupLeaving = ({ state, catalog }: View, unit: string, machine:
 export function futureBackupUnit(view: View, unit: string): { by: string; isNoted: boolean } | undefined {
   const { state, catalog } = view;
   const placement = state.placements.get(unit);
-  const saves = (one: string) => {
-    const { of, isForStopped } = catalog.get(one)?.flotilla.backup ?? {};
-    return of === unit && isForStopped === true && !catalog.requirements(one).has(unit);
-  };
-  const by = backupUnitsInGroup(catalog, unit).find(
-    (one) => saves(one) && state.placements.get(one)?.exclusive,
-  );
-  if (!supports(state, "newest-data") || !placement || by === undefined || !isRestored(view, unit))
-    return undefined;
+  const { isRestored, finalBackupUnits } = specOf(catalog, unit);
+  const by = finalBackupUnits.find((one) => state.placements.get(one)?.exclusive);
+  if (!supports(state, "newest-data") || !placement || by === undefined || !isRestored) return undefined;
   return { by, isNoted: state.newestData.get(unit)?.stay === placementNumberOf(placement) };
 }
 
@@ -96,19 +85,6 @@ function needsBackup(view: View, unit: string, machine: string): boolean {
   const hasFailed = state.failures.get(unit)?.some((failure) => failure.machine === machine);
   if (supports(state, "datasets") ? isLossAccepted(newest) : hasFailed) return false;
   return isRestored(view, unit);
-}
-
-/** Whether the unit starts with its latest backup wherever it goes, because its data do not come along. */
-export function isRestored({ catalog }: View, unit: string): boolean {
-  const restorers = backupUnitsInGroup(catalog, unit).filter(
-    (one) => catalog.get(one)?.flotilla.restores === unit,
-  );
-  // A mount that moves along, or is the same everywhere, brings the data with it.
-  const comesAlong = (one: string) => {
-    const { type, volume } = catalog.get(one) ?? {};
-    return type === "mount" && volume?.access !== "local";
-  };
-  return restorers.length > 0 && !restorers.some((one) => [...catalog.requirements(one)].some(comesAlong));
 }
 
 /** Follows a backup unit that saves its stopped service. After a good run it may leave the machine too. */

@@ -3,7 +3,7 @@ import type { View } from "../../../core/schedule/view.ts";
 import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
 import { decideLastBackup, LAST_BACKUP_MS_MAX } from "./final-backup.ts";
 import { dataRefusals, lossesOfMove } from "./placement.ts";
-import { restorerOf } from "./spec.ts";
+import { requiredRestoreUnitOf } from "./spec.ts";
 
 const DATA_DELAY_S = 30;
 /** Of MaxDataLoss=, this much and two intervals are left for the age of the last snapshot. */
@@ -34,7 +34,7 @@ function preferData({ state, catalog }: View, units: readonly string[], scores: 
     const dataset = state.newestData.get(unit);
     if (dataset?.copy) scores.set(dataset.copy.machine, 1);
     // Format 3 recorded no datasets, only the last machine of each unit.
-    const machine = dataset?.machine ?? (restorerOf(catalog, unit) && state.homes.get(unit));
+    const machine = dataset?.machine ?? (requiredRestoreUnitOf(catalog, unit) && state.homes.get(unit));
     if (machine) scores.set(machine, 2);
   }
 }

@@ -9,6 +9,7 @@ import { instancesOf } from "../../replica-sets/options.ts";
 import { derivedNames, poolDirectory } from "../options/data.ts";
 import type { DatasetPaths, NewestData } from "../state/dataset.ts";
 import { declaredPaths } from "./data-loss.ts";
+import { derivedLayoutOf } from "./spec.ts";
 
 // A dataset is one directory, so that it can be snapshotted and replaced at once. In the plain layout that is the service's own
 // directory. In the mounted layout, which several directories and the pool need, it contains them: see backup/layout.sh.
@@ -24,10 +25,7 @@ export const shareDirectory = (paths: DatasetPaths, directories: readonly string
 
 /** The layout according to the service's derived units, or else to its record. */
 function ownLayout({ catalog, state }: View, service: string): DatasetPaths | undefined {
-  const { backupDirectory: directory, backupMounts: mounts } =
-    catalog.get(derivedNames(service).restore)?.flotilla ?? {};
-  if (directory === undefined) return state.newestData.get(service)?.paths;
-  return mounts ? { directory, mounts } : { directory };
+  return derivedLayoutOf(catalog, service) ?? state.newestData.get(service)?.paths;
 }
 
 /** Where the data are now, perhaps under the name of a destroyed service. Undefined for a new dataset. */

@@ -8,8 +8,9 @@ import { FlotillaError } from "../../../util/error.ts";
 import { departureOf, isLossAccepted, unsavedMs } from "../state/dataset.ts";
 import { describeLocation, describeWrites } from "../state/events.ts";
 import { declaredPaths, isProtected, maxDataLossMs } from "./data-loss.ts";
-import { futureBackupUnit, isRestored } from "./final-backup.ts";
+import { futureBackupUnit } from "./final-backup.ts";
 import { directoriesOf, shareDirectory } from "./layout.ts";
+import { isRestored } from "./spec.ts";
 
 // Every placement passes this rule, whatever made the service leave its machine. The checks of planned operations only
 // predict its result, so that they can refuse before anything stops.

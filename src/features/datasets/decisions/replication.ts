@@ -13,8 +13,8 @@ import { type Attachment, fileMode } from "../../../core/unit/attachment.ts";
 import { archivedBy } from "../options/data.ts";
 import type { DatasetPaths, NewestData, Superseded } from "../state/dataset.ts";
 import { declaredPaths, maxDataLossMs } from "./data-loss.ts";
-import { backupUnitsInGroup } from "./final-backup.ts";
 import { whyWaiting } from "./placement.ts";
+import { specOf } from "./spec.ts";
 
 /** A move or a stop interrupts an archive run just before it stops the service. That is no failure. */
 const STOPPING_MS = 5_000;
@@ -165,8 +165,7 @@ export function decideFirstRun({ view, machines }: Situation, unit: string): Ver
 }
 
 const saverOf = ({ state, catalog }: View, unit: string): string | undefined =>
-  state.backups.get(unit)?.by ??
-  catalog.group(unit).find((name) => catalog.get(name)?.flotilla.backup?.of === unit);
+  state.backups.get(unit)?.by ?? specOf(catalog, unit).backupUnit;
 
 export interface Cleanup extends Superseded {
   readonly directory: string;
@@ -205,7 +204,7 @@ function patienceMs({ view, nowMs, wallMs, suspectedSinceMs }: Situation, unit: 
   const host = machines.get(newestData.get(unit)?.copy?.machine ?? "");
   const savedAt = backups.get(unit)?.at ?? null;
   if (!host || !mayReturn(host) || savedAt === null) return 0;
-  const { maxAgeMs = AWAY_MS_MAX } = copierOf(view, unit) ?? {};
+  const { maxAgeMs = AWAY_MS_MAX } = specOf(view.catalog, unit).standby ?? {};
   const awayMs = nowMs - (suspectedSinceMs(host.id) ?? nowMs);
   const usableMs = Math.min(maxAgeMs, Math.max(REBOOT_MS, maxDataLossMs(view, unit)));
   return Math.min(AWAY_MS_MAX - awayMs, savedAt + usableMs - wallMs);
@@ -219,7 +218,7 @@ export function chooseCopyPlace(view: View, unit: string): CommandOf<"copy-place
   const { state, catalog } = view;
   const newest = state.newestData.get(unit);
   const placement = state.placements.get(unit);
-  if (!supports(state, "standby") || !newest?.isMarked || !placement || !copierOf(view, unit))
+  if (!supports(state, "standby") || !newest?.isMarked || !placement || !specOf(catalog, unit).standby)
     return undefined;
   const home = state.machines.get(placement.machine);
   if (newest.stay !== placementNumberOf(placement) || home?.status !== "up" || state.moves.has(unit))
@@ -228,12 +227,6 @@ export function chooseCopyPlace(view: View, unit: string): CommandOf<"copy-place
   if (host && mayReturn(host) && host.status !== "lost") return undefined;
   const machine = failoverTargetOf(view, catalog.group(unit), home)?.id;
   return machine === undefined ? undefined : { kind: "copy-place", unit, stay: newest.stay, machine };
-}
-
-/** The options of the unit that copies this one's data to another machine. */
-export function copierOf({ catalog }: View, unit: string) {
-  const savers = backupUnitsInGroup(catalog, unit).map((one) => catalog.get(one)?.flotilla.backup);
-  return savers.find((backup) => backup?.of === unit && backup.isForMachine);
 }
 
 /** Whether nobody has said that the machine is gone for good: then it has its copies when it is back. */

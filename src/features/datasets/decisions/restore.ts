@@ -2,9 +2,8 @@ import { closureOf } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { dataKinds } from "../options/kinds.ts";
 import type { BackupAnswer } from "../routes/backup.ts";
-import { type BackupRoles, backupRolesOf, verifierOf } from "./spec.ts";
+import { type BackupRoles, backupRolesOf, snapshotSpecOf } from "./spec.ts";
 
 type Snapshot = BackupAnswer["snapshots"][number];
 
@@ -37,7 +36,7 @@ export function restoreTargetOf(view: View, name: string): BackupRoles {
     );
   try {
     const roles = backupRolesOf(view, name);
-    if (directoriesOf(view, roles).length === 0) throw noDirectory();
+    if (snapshotSpecOf(view.catalog, roles).directories.length === 0) throw noDirectory();
     if (parseUnitName(roles.unit).isTemplate && !view.state.replicaSets.has(roles.unit))
       throw refusal(
         `the instances of ${roles.unit} have no common data directory`,
@@ -70,25 +69,24 @@ export interface SnapshotForm {
 /** @throws FlotillaError `restore-into-refused` */
 export function checkRestoreInto(view: View, source: BackupRoles, target: BackupRoles): SnapshotForm {
   expectIndependent(view, source, target);
-  const [from, to] = [directoriesOf(view, source), directoriesOf(view, target)];
-  if (from.length !== to.length)
+  const [from, to] = [snapshotSpecOf(view.catalog, source), snapshotSpecOf(view.catalog, target)];
+  if (from.directories.length !== to.directories.length)
     throw refusal(
-      `${source.unit} and ${target.unit} have different numbers of data directories: ${from.length} and ${to.length}`,
+      `${source.unit} and ${target.unit} have different numbers of data directories: ${from.directories.length} and ${to.directories.length}`,
       "declare the same number in both; they are matched in order",
     );
-  const [kind, targetKind] = [kindOf(view, source), kindOf(view, target)];
-  if (kind !== undefined && targetKind !== undefined && kind !== targetKind)
+  if (from.kind !== undefined && to.kind !== undefined && from.kind !== to.kind)
     throw refusal(
-      `${source.unit} has data of kind ${kind}, but ${target.unit} has data of kind ${targetKind}`,
+      `${source.unit} has data of kind ${from.kind}, but ${target.unit} has data of kind ${to.kind}`,
       "restore into a service with the same DataKind=",
     );
-  const needsHook = !/^Environment=.*\bBACKUP_SCRIPT=/m.test(textOf(view, source.by));
-  if (needsHook && hasOwnHook(view, source) !== hasOwnHook(view, target))
+  const needsHook = !from.isBtrfs;
+  if (needsHook && from.hasRestoreHook !== to.hasRestoreHook)
     throw refusal(
       `only one of ${source.unit} and ${target.unit} has a restore hook, so their snapshots differ in form`,
       "give both the same DataHook=restore, or the same after command in their restore units",
     );
-  return { kind: kind ?? targetKind ?? "", needsHook };
+  return { kind: from.kind ?? to.kind ?? "", needsHook };
 }
 
 /** Stopping the target and replacing its directories must not affect the source. */
@@ -102,8 +100,9 @@ function expectIndependent(view: View, source: BackupRoles, target: BackupRoles)
     );
   const machine = machinesOf(view, source).find((one) => machinesOf(view, target).includes(one));
   const isWithin = (path: string, parent: string) => `${path}/`.startsWith(`${parent}/`);
-  const shared = directoriesOf(view, source).find((one) =>
-    directoriesOf(view, target).some((other) => isWithin(one, other) || isWithin(other, one)),
+  const directoriesOf = (roles: BackupRoles) => snapshotSpecOf(view.catalog, roles).directories;
+  const shared = directoriesOf(source).find((one) =>
+    directoriesOf(target).some((other) => isWithin(one, other) || isWithin(other, one)),
   );
   if (machine !== undefined && shared !== undefined)
     throw refusal(
@@ -112,23 +111,7 @@ function expectIndependent(view: View, source: BackupRoles, target: BackupRoles)
     );
 }
 
-const textOf = ({ catalog }: View, unit: string): string => catalog.get(unit)?.text ?? "";
-
-function directoriesOf({ catalog }: View, { by }: BackupRoles): readonly string[] {
-  const { backupMounts, backupDirectory } = catalog.get(by)?.flotilla ?? {};
-  return backupMounts ?? (backupDirectory ? [backupDirectory] : []);
-}
-
 function machinesOf({ state }: View, { unit, by }: BackupRoles): string[] {
   const seats = Object.values(state.replicaSets.get(unit)?.seats ?? {});
   return [state.placements.get(by), ...seats].flatMap((place) => place?.machine ?? []);
 }
-
-/** Kinds that differ only in how a snapshot is taken count as one. */
-function kindOf(view: View, { by }: BackupRoles): string | undefined {
-  const kind = /^Environment=BACKUP_KIND=([\w-]+)$/m.exec(textOf(view, by))?.[1];
-  return kind && (dataKinds.get(kind)?.sameFormAs ?? kind.replace(/-replicated$/, ""));
-}
-
-const hasOwnHook = (view: View, roles: BackupRoles): boolean =>
-  /^Environment="?RESTORE_AFTER=/m.test(textOf(view, verifierOf(roles) ?? roles.by));

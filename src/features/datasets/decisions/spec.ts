@@ -1,9 +1,142 @@
-import { type Catalog, closureOf } from "../../../core/schedule/catalog.ts";
+import { type Catalog, closureOf, groupFilter } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
+import { hasLine } from "../../../core/unit/file.ts";
+import type { Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import type { BackupOptions } from "../options/backup.ts";
 import { archivedBy, derivedNames } from "../options/data.ts";
+import { dataKinds } from "../options/kinds.ts";
+import type { DatasetPaths } from "../state/dataset.ts";
 
-/** The units that take part in the backups of a unit. */
+// Data= is turned into backup and restore units of the same form as those that users write. Derived units survive an upgrade
+// unchanged, so the units, and not Data=, say what is really saved. This file reads them, whatever their origin.
+
+/** How the data of a service are protected, according to the backup and restore units in its group. */
+export interface DatasetSpec {
+  /** It has a backup or restore unit. */
+  readonly isManaged: boolean;
+  /** It starts from its latest snapshot wherever it is placed, because no mount brings its data along. */
+  readonly isRestored: boolean;
+  /** The first of its backup units. */
+  readonly backupUnit: string | undefined;
+  /** The backup units that can save it after it has stopped. */
+  readonly finalBackupUnits: readonly string[];
+  /** The directory that is saved. */
+  readonly directory: string | undefined;
+  /** The paths at which the subdirectories of `directory` are mounted. */
+  readonly mounts: readonly string[] | undefined;
+  /** The options of the backup unit that replicates to a standby. */
+  readonly standby: BackupOptions | undefined;
+  /** The restic repository on the standby; undefined with btrfs. */
+  readonly standbyRepository: string | undefined;
+  /** Applies if the service has no MaxDataLoss= of its own. Infinite for no limit. */
+  readonly defaultMaxDataLossMs: number;
+}
+
+/** The backup and restore units in a unit's group, whichever service they belong to. */
+export const backupUnitsInGroup = groupFilter(
+  ({ flotilla }) => flotilla.backup !== undefined || flotilla.restores !== undefined,
+);
+
+/** The key is a result of `backupUnitsInGroup`, which every change of the catalog replaces. */
+const specs = new WeakMap<readonly string[], Map<string, DatasetSpec>>();
+
+const unmanaged: DatasetSpec = {
+  isManaged: false,
+  isRestored: false,
+  backupUnit: undefined,
+  finalBackupUnits: [],
+  directory: undefined,
+  mounts: undefined,
+  standby: undefined,
+  standbyRepository: undefined,
+  defaultMaxDataLossMs: Number.POSITIVE_INFINITY,
+};
+
+export function specOf(catalog: Catalog, service: string): DatasetSpec {
+  const names = backupUnitsInGroup(catalog, service);
+  if (names.length === 0) return unmanaged;
+  const known = specs.get(names) ?? new Map<string, DatasetSpec>();
+  const spec = known.get(service) ?? readSpec(catalog, service, names);
+  specs.set(names, known.set(service, spec));
+  return spec;
+}
+
+function readSpec(catalog: Catalog, service: string, names: readonly string[]): DatasetSpec {
+  const units = names.flatMap((name) => catalog.get(name) ?? []);
+  const backups = units.filter(({ flotilla }) => flotilla.backup?.of === service);
+  const restores = units.filter(({ flotilla }) => flotilla.restores === service);
+  // The settings of a unit with both Backup= and Restore= apply to the service that it restores.
+  const settings = units
+    .map(({ flotilla }) => flotilla)
+    .filter((one) => (one.restores ?? one.backup?.of) === service);
+  // A mount that moves along, or is the same everywhere, brings the data with it.
+  const bringsData = (name: string) => {
+    const { type, volume } = catalog.get(name) ?? {};
+    return type === "mount" && volume?.access !== "local";
+  };
+  const isRestored =
+    restores.length > 0 && !restores.some(({ name }) => [...catalog.requirements(name)].some(bringsData));
+  const limitsMs = isRestored
+    ? settings.flatMap((one) => one.maxDataLossMs ?? one.backup?.maxAgeMs ?? [])
+    : [];
+  return {
+    isManaged: settings.length > 0,
+    isRestored,
+    backupUnit: backups[0]?.name,
+    finalBackupUnits: backups
+      .filter(
+        ({ name, flotilla }) => flotilla.backup?.isForStopped && !catalog.requirements(name).has(service),
+      )
+      .map(({ name }) => name),
+    directory: settings.find((one) => one.backupDirectory)?.backupDirectory,
+    mounts: settings.find((one) => one.backupMounts)?.backupMounts,
+    standby: backups.find(({ flotilla }) => flotilla.backup?.isForMachine)?.flotilla.backup,
+    standbyRepository: settings.find(({ backup }) => backup?.isForMachine)?.backup?.repository,
+    defaultMaxDataLossMs: Math.min(...limitsMs),
+  };
+}
+
+export const isRestored = ({ catalog }: View, service: string): boolean =>
+  specOf(catalog, service).isRestored;
+
+/**
+ * The restore unit that runs before each start of the service, because the service requires it. `isRestored` also counts one that
+ * is only in its group, and `backupRolesOf` one anywhere in the cluster.
+ */
+export const requiredRestoreUnitOf = (catalog: Catalog, service: string): string | undefined =>
+  [...catalog.requirements(service)].find((one) => catalog.get(one)?.flotilla.restores === service);
+
+/** The directories that a backup or restore unit names, as its service sees them. */
+const directoriesNamedBy = ({
+  flotilla: { backupMounts, backupDirectory },
+}: Unit): readonly string[] | undefined =>
+  backupMounts ?? (backupDirectory === undefined ? undefined : [backupDirectory]);
+
+/** The directories that are restored wherever the unit's group starts, including those of other services. */
+export function restoredDirectoriesOf(catalog: Catalog, { name, flotilla }: Unit): readonly string[] {
+  const helpers = backupUnitsInGroup(catalog, name).flatMap((one) => catalog.get(one) ?? []);
+  const restored = helpers.flatMap((helper) => {
+    const { restores } = helper.flotilla;
+    if (restores === undefined || !catalog.requirements(restores).has(helper.name)) return [];
+    const backup = helpers.find((one) => one.flotilla.backup?.of === restores);
+    // A hand-written restore unit that names no directory is assumed to restore everything.
+    return (
+      directoriesNamedBy(helper) ?? (backup && directoriesNamedBy(backup)) ?? (restores === name ? ["/"] : [])
+    );
+  });
+  return flotilla.primary ? [...restored, flotilla.primary.data.directory] : restored;
+}
+
+/** The layout that the leader chose for Data=. Explicit units do not count, because the leader cannot change them. */
+export function derivedLayoutOf(catalog: Catalog, service: string): DatasetPaths | undefined {
+  const { backupDirectory: directory, backupMounts: mounts } =
+    catalog.get(derivedNames(service).restore)?.flotilla ?? {};
+  if (directory === undefined) return undefined;
+  return mounts ? { directory, mounts } : { directory };
+}
+
+/** The units that take part in the backups to one destination. A service can have two: a standby and a repository. */
 export interface BackupRoles {
   /** The unit that is saved, and the one that saves it. */
   readonly unit: string;
@@ -54,6 +187,32 @@ export const recordOf = ({ unit, by }: BackupRoles): string => (archivedBy(by) ?
 export const verifierOf = ({ by, restore }: BackupRoles): string | undefined =>
   archivedBy(by) ? undefined : restore;
 
-/** The unit that restores the data of `unit` before each of its starts. */
-export const restorerOf = (catalog: Catalog, unit: string): string | undefined =>
-  [...catalog.requirements(unit)].find((one) => catalog.get(one)?.flotilla.restores === unit);
+/** What the snapshots at one destination contain, and how they can be restored. */
+export interface SnapshotSpec {
+  readonly directories: readonly string[];
+  /** Kinds that differ only in how a snapshot is taken count as one. Undefined if the backup unit states none. */
+  readonly kind: string | undefined;
+  readonly isBtrfs: boolean;
+  /** The user has replaced the restore hook of the kind. */
+  readonly hasRestoreHook: boolean;
+  readonly hasPointInTimeRecovery: boolean;
+}
+
+export function snapshotSpecOf(catalog: Catalog, roles: BackupRoles): SnapshotSpec {
+  const backup = catalog.get(roles.by);
+  const backupText = backup?.text ?? "";
+  const restoreText = catalog.get(verifierOf(roles) ?? roles.by)?.text ?? "";
+  const kind = /^Environment=BACKUP_KIND=([\w-]+)$/m.exec(backupText)?.[1];
+  // The restore unit performs the recovery, so its kind counts here, and not that of the backup unit.
+  const restoresKind = (name: string) =>
+    hasLine(restoreText, new RegExp(`^Environment=BACKUP_KIND=${name}$`));
+  return {
+    directories: (backup && directoriesNamedBy(backup)) ?? [],
+    kind: kind && (dataKinds.get(kind)?.sameFormAs ?? kind.replace(/-replicated$/, "")),
+    isBtrfs: /^Environment=.*\bBACKUP_SCRIPT=/m.test(backupText),
+    hasRestoreHook: /^Environment="?RESTORE_AFTER=/m.test(restoreText),
+    hasPointInTimeRecovery:
+      [...dataKinds].some(([name, one]) => one.hasPointInTimeRecovery && restoresKind(name)) &&
+      !hasLine(restoreText, /^Environment="?(RESTORE_AFTER|BACKUP_KEY)=/),
+  };
+}

@@ -6,15 +6,13 @@ import { viewBackup } from "../../../api/views/unit.ts";
 import { supports } from "../../../core/format.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
-import { hasLine } from "../../../core/unit/file.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { requestElection, restoreRequest } from "../../replica-sets/requests.ts";
 import { shareFinding } from "../controller.ts";
 import { checkRestoreInto, chooseSnapshot, mountsNeededBy, restoreTargetOf } from "../decisions/restore.ts";
-import { type BackupRoles, backupRolesOf, recordOf, verifierOf } from "../decisions/spec.ts";
+import { type BackupRoles, backupRolesOf, recordOf, snapshotSpecOf, verifierOf } from "../decisions/spec.ts";
 import { archivedBy, derivedNames } from "../options/data.ts";
-import { dataKinds } from "../options/kinds.ts";
 import { type BackupOperation, type IntoTarget, snapshotsIn } from "../scripts/backup-commands.ts";
 import { backupView } from "./backup-view.ts";
 
@@ -272,15 +270,7 @@ function expectPointInTime(leading: Leading, roles: BackupRoles, action: string)
   if (action !== "ask" && action !== "list")
     throw new FlotillaError("restore-time-invalid", `the action ${action} does not accept a time`);
   const restore = isReplicated(leading, roles.unit) ? roles.by : restorerOf(roles);
-  const text = leading.leader.view.catalog.get(verifierOf(roles) ?? roles.by)?.text ?? "";
-  if (
-    [...dataKinds].some(
-      ([name, kind]) =>
-        kind.hasPointInTimeRecovery && hasLine(text, new RegExp(`^Environment=BACKUP_KIND=${name}$`)),
-    ) &&
-    !hasLine(text, /^Environment="?(RESTORE_AFTER|BACKUP_KEY)=/)
-  )
-    return;
+  if (snapshotSpecOf(leading.leader.view.catalog, roles).hasPointInTimeRecovery) return;
   throw new FlotillaError("restore-time-invalid", `${restore} does not support point-in-time recovery`, {
     hint: "point-in-time recovery requires PostgreSQL with restic: render restore.service again with --set kind=postgresql, and load it with --replace",
   });

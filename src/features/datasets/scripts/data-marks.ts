@@ -12,8 +12,7 @@ import { parseUnitName } from "../../../core/unit/name.ts";
 import { describeError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import { describeDirectory, lostStateOf } from "../decisions/data-loss.ts";
-import { backupUnitsInGroup } from "../decisions/final-backup.ts";
-import { restorerOf } from "../decisions/spec.ts";
+import { requiredRestoreUnitOf, specOf } from "../decisions/spec.ts";
 import { archivedBy } from "../options/data.ts";
 import type { NewestData } from "../state/dataset.ts";
 
@@ -128,7 +127,7 @@ export function dataSteps({ state, catalog }: View, name: string, on: string): D
   const { restores, backup } = catalog.get(name)?.flotilla ?? {};
   const unit = restores ?? archivedBy(name) ?? backup?.of;
   if (unit === undefined)
-    return { environment: [], steps: restorerOf(catalog, name) === undefined ? [] : startSteps };
+    return { environment: [], steps: requiredRestoreUnitOf(catalog, name) === undefined ? [] : startSteps };
   const newest = state.newestData.get(unit);
   if (!newest?.isMarked) return { environment: [], steps: [] };
   const { stay, machine, address, copy } = newest;
@@ -231,12 +230,9 @@ export function dataOf({ catalog }: View, name: string): Data | undefined {
   const unit = restores ?? backup?.of;
   // Instances of a saved template have the same data, and keep each other up to date.
   if (unit !== undefined) return parseUnitName(unit).isTemplate ? undefined : { unit, by: name };
-  const restorer = restorerOf(catalog, name);
+  const restorer = requiredRestoreUnitOf(catalog, name);
   if (restorer !== undefined) return { unit: name, by: restorer };
   if (catalog.get(name)?.volume?.access === "local") return { unit: name, by: undefined };
   if (catalog.get(name)?.flotilla.primary || lostStateOf(catalog, name).length === 0) return undefined;
-  return {
-    unit: name,
-    by: backupUnitsInGroup(catalog, name).find((one) => catalog.get(one)?.flotilla.backup?.of === name),
-  };
+  return { unit: name, by: specOf(catalog, name).backupUnit };
 }
