@@ -13,21 +13,34 @@ import type { View } from "../../core/schedule/view.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { createRecoveryController, type RecoveryController } from "../health/controller.ts";
 import { decideDataReturn } from "../health/decisions/health.ts";
-import { backupUnitsInGroup, backupRolesOf, verifierOf } from "./decisions/spec.ts";
-import { futureBackupUnit, lastBackupBy } from "./decisions/final-backup.ts";
+import { finalBackupBy, futureBackupUnit } from "./decisions/final-backup.ts";
 import { holdingData, isWithinLimit, lossesOfMove, refuseLosses } from "./decisions/placement.ts";
-import { type Cleanup, type DueVerification, decideBackup, decideCleanup, decideCopyPlace, decideDataset, decideFirstRun, decideVerification, type Grant, grantsOn, needsKey, OVERLAP_MS } from "./decisions/replication.ts";
+import {
+  type Cleanup,
+  type DueVerification,
+  decideBackup,
+  decideCleanup,
+  decideDataset,
+  decideFirstRun,
+  decideStandby,
+  decideVerification,
+  type Grant,
+  grantsOn,
+  needsKey,
+  OVERLAP_MS,
+} from "./decisions/replication.ts";
+import { backupRolesOf, backupUnitsInGroup, verifierOf } from "./decisions/spec.ts";
 import { type BackupOperation, snapshotsIn } from "./scripts/backup-commands.ts";
-import { dataOf, leftBy, noteLastPlacement } from "./scripts/data-marks.ts";
+import { dataOf, leftDirectoriesOf, noteLastPlacement } from "./scripts/data-marks.ts";
 import { accessFiles } from "./scripts/storage.ts";
 
 declare module "../../core/leader/context.ts" {
   interface LeaderServices {
-    /** Does something with the backups that a unit makes on its machine, over a connection of its own. */
+    /** Runs an operation of the backup unit `by` on its machine, over a separate connection. */
     readonly backup: (
       machine: MachineRecord,
       by: string,
-      deed: BackupOperation,
+      operation: BackupOperation,
       limitS: number,
     ) => Promise<string>;
   }
@@ -35,10 +48,10 @@ declare module "../../core/leader/context.ts" {
 
 /** How long the restore and the check may take, in seconds. */
 const LIMIT_S = 86_400;
-/** Pauses after a verification that has shown nothing, because its machine was away for example. */
+/** The delays after an inconclusive verification, for example because its machine was unreachable. */
 const REST_MS = [60_000, 3_600_000] as const;
 
-/** Has the latest snapshot of each unit with BackupVerify= restored and checked, one at a time on a machine. */
+/** Verifies the latest snapshot of each unit with BackupVerify=, one at a time on each machine. */
 function followVerifications(context: LeaderContext): Part {
   const { view, situation, propose } = context;
   const busy = new Set<string>();
@@ -49,10 +62,10 @@ function followVerifications(context: LeaderContext): Part {
       if (!home) return;
       busy.add(machine);
       try {
-        const perform = (deed: BackupOperation) => context.backup(home, by, deed, LIMIT_S);
+        const perform = (operation: BackupOperation) => context.backup(home, by, operation, LIMIT_S);
         const restore = verifierOf(backupRolesOf(view, by));
-        const finding = await verifyLatest(perform, attempt, restore).catch(findingOf);
-        resultOf(await propose({ kind: "verified", unit, by, machine, ...finding }), unit);
+        const result = await verifyLatest(perform, attempt, restore).catch(failedVerification);
+        resultOf(await propose({ kind: "verified", unit, by, machine, ...result }), unit);
       } finally {
         busy.delete(machine);
       }
@@ -61,53 +74,53 @@ function followVerifications(context: LeaderContext): Part {
   });
 }
 
-type Finding = Pick<CommandOf<"verified">, "snapshot" | "problem">;
+type VerificationResult = Pick<CommandOf<"verified">, "snapshot" | "problem">;
 
 async function verifyLatest(
-  perform: (deed: BackupOperation) => Promise<string>,
+  perform: (operation: BackupOperation) => Promise<string>,
   attempt: string,
   restore: string | undefined,
-): Promise<Finding> {
+): Promise<VerificationResult> {
   const latest = snapshotsIn(await perform({ do: "list" })).at(-1);
   if (!latest) return { snapshot: null, problem: "the repository has no snapshot" };
   const output = await perform({ do: "verify", snapshot: latest.id, attempt, restore });
-  // It is another one if the leader before had it verified.
+  // The snapshot may differ if the previous leader began this attempt.
   return { snapshot: /^snapshot (\w+) is good$/m.exec(output)?.[1] ?? latest.id, problem: null };
 }
 
-/** Tells the members what a person's verification of the latest snapshot finds, and passes its result on. */
-export async function shareFinding(
+/** Records the result of a user's verification of the latest snapshot, and returns `verified`. */
+export async function recordVerification(
   { propose }: Pick<LeaderContext, "propose">,
   about: Pick<CommandOf<"verified">, "unit" | "by" | "machine">,
   snapshot: string,
   verified: Promise<string>,
 ): Promise<string> {
-  const finding = await verified.then(
+  const result = await verified.then(
     () => ({ snapshot, problem: null }),
-    // A person may have given it too little time.
-    (error) => (isNamed(error, "backup-timeout") ? Promise.reject(error) : findingOf(error)),
+    // The user's timeout may have been too short.
+    (error) => (hasCode(error, "backup-timeout") ? Promise.reject(error) : failedVerification(error)),
   );
-  await propose({ kind: "verified", ...about, ...finding });
+  await propose({ kind: "verified", ...about, ...result });
   return verified;
 }
 
-const isNamed = (error: unknown, code: string) => error instanceof FlotillaError && error.code === code;
+const hasCode = (error: unknown, code: string) => error instanceof FlotillaError && error.code === code;
 
 /**
- * What an error says about a backup. The output of restic and of the unit's own check is left out, because events are for
- * everybody. @throws the error, if it says nothing about the backup
+ * Turns an error into a failed verification. The output of restic and of the check is omitted, because every user can read
+ * events. @throws the error, if it is inconclusive
  */
-function findingOf(error: unknown): Finding {
-  // Many snapshots are forgotten soon, so this one may be gone by the time it is its turn.
-  const saysNothing = ["backup-no-snapshot", "backup-interrupted"].some((code) => isNamed(error, code));
-  if (!saysNothing && error instanceof FlotillaError && /^(backup|restic)-/.test(error.code))
+function failedVerification(error: unknown): VerificationResult {
+  // The snapshot may have expired before its verification began.
+  const isInconclusive = ["backup-no-snapshot", "backup-interrupted"].some((code) => hasCode(error, code));
+  if (!isInconclusive && error instanceof FlotillaError && /^(backup|restic)-/.test(error.code))
     return { snapshot: null, problem: error.message };
   throw error;
 }
 
-/** Records the runs of backup units, and has their snapshots verified. */
-export function followBackups(context: LeaderContext): Part {
-  /** The start of the run that was recorded last, by the unit that saves. */
+/** Records the runs of backup units, and verifies their snapshots. */
+function followBackups(context: LeaderContext): Part {
+  /** The start of the run that was recorded last, by backup unit. */
   const counted = new Map<string, number>();
   const { decide, perform } = agreeOn(context, (now, by) => decideBackup(now, by, counted.get(by)));
   const queue = createQueue<Command>(context, {
@@ -118,12 +131,12 @@ export function followBackups(context: LeaderContext): Part {
     },
   });
   const verifications = followVerifications(context);
-  const saverOf = (unit: string) => context.view.state.backups.get(unit)?.by ?? unit;
+  const backupUnitOf = (unit: string) => context.view.state.backups.get(unit)?.by ?? unit;
   return {
-    // Decisions about backups are made for the unit that saves, so a change of the saved unit counts for that one.
+    // The queues hold backup units, so a change of a service is passed on to its backup unit.
     look: (units) => {
-      const savers = new Set([...units].flatMap((unit) => [unit, saverOf(unit)]));
-      for (const part of [queue, verifications]) part.look(savers);
+      const backupUnits = new Set([...units].flatMap((unit) => [unit, backupUnitOf(unit)]));
+      for (const part of [queue, verifications]) part.look(backupUnits);
     },
     end: () => {
       for (const part of [queue, verifications]) part.end();
@@ -132,18 +145,18 @@ export function followBackups(context: LeaderContext): Part {
 }
 
 /**
- * Records where the newest data of units are: once for each stay, when the unit is seen running. The machine marks the data
+ * Records where the newest data of a service are, once per placement, when it is seen running. The machine marks the data
  * first, so data without the mark are older than the record.
  */
-export function createDataWatch(context: LeaderContext): Part {
+function createDataWatch(context: LeaderContext): Part {
   const { view, propose, controllers } = context;
   const { placements, units, newestData } = view.state;
-  /** The unit that knows where the data of each unit are: see `dataOf`. */
-  const knowing = new Map<string, string | undefined>();
+  /** For each service, the unit that knows its directory: see `dataOf`. */
+  const markedBy = new Map<string, string | undefined>();
 
-  /** Which data the unit has there; undefined: that is not known yet. */
+  /** Which data the service has there; undefined if that is not known yet. */
   const findOrigin = async (unit: string, { machine, ...placement }: Placement) => {
-    const by = knowing.get(unit);
+    const by = markedBy.get(unit);
     const known = newestData.get(unit);
     if (by === undefined) return known === undefined || known.machine === machine ? "kept" : "left";
     const newest = known?.isMarked ? known.stay : undefined;
@@ -151,7 +164,7 @@ export function createDataWatch(context: LeaderContext): Part {
   };
   const queue = createQueue<Placement>(context, {
     restMs: [500, 600_000],
-    /** The placement of a running unit whose stay is not recorded yet. */
+    /** The placement of a running service, if it is not recorded yet. */
     decide: (unit) => {
       const placement = placements.get(unit);
       if (!supports(view.state, "newest-data") || !placement || !units.has(unit)) return {};
@@ -159,13 +172,13 @@ export function createDataWatch(context: LeaderContext): Part {
       if (active !== "active" || started !== placement.generation) return {};
       const known = newestData.get(unit);
       const isKnown =
-        known?.stay === placementNumberOf(placement) && (known.isMarked || knowing.get(unit) === undefined);
+        known?.stay === placementNumberOf(placement) && (known.isMarked || markedBy.get(unit) === undefined);
       return isKnown ? {} : { task: placement };
     },
     perform: async (unit, placement) => {
       const origin = await findOrigin(unit, placement);
       const { machine } = placement;
-      const [stay, isMarked] = [placementNumberOf(placement), knowing.get(unit) !== undefined];
+      const [stay, isMarked] = [placementNumberOf(placement), markedBy.get(unit) !== undefined];
       const isNews = origin !== "stale" || newestData.get(unit)?.staleStay !== stay;
       if (origin !== undefined && origin !== "unmarked" && isNews)
         resultOf(
@@ -176,7 +189,7 @@ export function createDataWatch(context: LeaderContext): Part {
             stay,
             origin,
             isMarked,
-            ...leftBy(view, unit),
+            ...leftDirectoriesOf(view, unit),
           }),
         );
       // Somebody may still bring the newest data there.
@@ -189,9 +202,9 @@ export function createDataWatch(context: LeaderContext): Part {
   });
   return {
     look: (changed) => {
-      for (const unit of changed) if (!units.has(unit)) knowing.delete(unit);
+      for (const unit of changed) if (!units.has(unit)) markedBy.delete(unit);
       const data = [...changed].flatMap((unit) => dataOf(view, unit) ?? []);
-      for (const { unit, by } of data) knowing.set(unit, by);
+      for (const { unit, by } of data) markedBy.set(unit, by);
       queue.look(data.map(({ unit }) => unit));
     },
     end: queue.end,
@@ -210,7 +223,7 @@ export async function noteBeforeDestroy(
 }
 
 /** Gives a dataset a new key in each placement, so that the service's former machines lose access to the replica. */
-export function rotateKeys(context: LeaderContext): Part {
+function rotateKeys(context: LeaderContext): Part {
   const { view, propose } = context;
   return createQueue<true>(context, {
     decide: (unit) => {
@@ -232,7 +245,7 @@ interface Installation {
 }
 
 /** Keeps the replication keys on each machine equal to its grants. Clusters without such keys are never touched. */
-export function installGrants(context: LeaderContext): Part {
+function installGrants(context: LeaderContext): Part {
   const { view, clock, controllers } = context;
   const installed = new Map<string, Installation>();
   return createQueue<Installation>(context, {
@@ -257,7 +270,7 @@ export function installGrants(context: LeaderContext): Part {
 }
 
 /** Carries out the decisions about datasets. It is notified of units and of machines. */
-export function createDatasets(context: LeaderContext): Part {
+function createDatasets(context: LeaderContext): Part {
   const { state, catalog } = context.view;
   const grants = installGrants(context);
   /** Machines that were given keys. Any change of a unit may revoke these. */
@@ -304,14 +317,14 @@ export function linkTo({ controllers }: Pick<LeaderContext, "controllers">, mach
   return link;
 }
 
-/** Sees to it that a machine keeps copies of the data of each unit that has them there. It is told of units and of machines. */
-export function createCopyPlaces(context: LeaderContext): Part {
+/** Keeps a standby assigned to each service that replicates. It is notified of units and of machines. */
+function followStandbys(context: LeaderContext): Part {
   const { state, catalog } = context.view;
-  const queue = createQueue(context, agreeOn(context, decideCopyPlace));
+  const queue = createQueue(context, agreeOn(context, decideStandby));
   return {
     look: (changed) => {
       const names = [...changed];
-      // Any machine may have copies of any unit, or be the one that could.
+      // Any machine may be, or become, the standby of any service.
       const isAny = names.some((name) => state.machines.has(name));
       queue.look(
         isAny ? state.newestData.keys() : names.map((name) => catalog.get(name)?.flotilla.backup?.of ?? name),
@@ -331,7 +344,7 @@ const FRESH_MS = 15_000;
  * that move without a final backup.
  * @throws FlotillaError `data-loss`; `move-refused` if a backup fails, because the final backup would fail as well
  */
-export async function secureData(
+async function secureData(
   context: LeaderContext,
   { units, running }: MovingUnits,
   allowed: AllowedLoss,
@@ -380,12 +393,12 @@ async function runBackup({ view, controllers }: LeaderContext, by: string): Prom
   return (await controllers.get(view.state.placements.get(by)?.machine ?? "")?.link?.start(by)) === "done";
 }
 
-/** The present step in the planned move of a unit's group, for people. */
+/** The present step in the planned move of a unit's group, as shown to users. */
 export function describeStage(view: View, unit: string): string {
   const { placements, moves } = view.state;
   const isLeaving = (one: string) => placements.has(one) && moves.has(one);
   for (const one of backupUnitsInGroup(view.catalog, unit).filter(isLeaving)) {
-    const last = lastBackupBy(view, one, placements.get(one)?.machine ?? "");
+    const last = finalBackupBy(view, one, placements.get(one)?.machine ?? "");
     if (last?.isDue) return `${one} is taking the final snapshot of ${last.of}`;
   }
   const stopping = view.catalog
@@ -404,7 +417,7 @@ declare module "../../core/leader/leader.ts" {
 export const hooks: ControllerHooks = {
   controllers: [
     { rank: 200, watches: ["units"], create: followBackups },
-    { rank: 220, watches: ["units", "machines"], create: createCopyPlaces },
+    { rank: 220, watches: ["units", "machines"], create: followStandbys },
     { rank: 250, watches: ["units"], create: createDataWatch },
     {
       rank: 270,

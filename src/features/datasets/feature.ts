@@ -3,12 +3,12 @@ import type { Feature } from "../../core/feature.ts";
 /** Data on local disks: `Data=`, backups, standbys and the rules against data loss. */
 export const datasets: Feature = {
   name: "datasets",
-  requests: () => import("./requests.ts"),
+  options: () => import("./options/hooks.ts"),
+  state: () => import("./state/hooks.ts"),
+  decisions: () => import("./decisions/hooks.ts"),
   scripts: () => import("./scripts/hooks.ts"),
   controller: () => import("./controller.ts"),
-  options: () => import("./options/hooks.ts"),
-  decisions: () => import("./decisions/hooks.ts"),
-  state: () => import("./state/hooks.ts"),
+  requests: () => import("./requests.ts"),
   routes: () => import("./routes/hooks.ts"),
   commands: [
     {

@@ -135,7 +135,7 @@ export function checkReplacement(view: View, units: readonly Unit[], isAccepted:
 }
 
 /** The cluster has one record of a service's backups, so a service with Data= can have no other backup or restore unit. */
-export function refuseSecondBackupUnit(view: View, units: readonly Unit[]): void {
+function refuseSecondBackupUnit(view: View, units: readonly Unit[]): void {
   if (!units.some(({ flotilla }) => flotilla.data ?? flotilla.backup ?? flotilla.restores)) return;
   const all = new Map([...storedUnits(view), ...units].map((unit) => [unit.name, unit]));
   for (const { name, flotilla } of all.values()) {
@@ -153,22 +153,22 @@ export function refuseSecondBackupUnit(view: View, units: readonly Unit[]): void
 }
 
 /**
- * Refuses a restic repository that belongs to another unit. A unit that saves removes all locks in its repository, also those of
+ * Refuses a restic repository that belongs to another unit. A backup unit removes all locks in its repository, also those of
  * others. A repository in a secret file is not checked here: the unit itself looks for snapshots of others there.
  * @throws FlotillaError `backup-repository-taken`
  */
 export function refuseSharedRepositories({ state, catalog }: View, units: readonly Unit[]): void {
-  const savers = units.filter((unit) => repositoryOf(unit) !== undefined);
-  if (savers.length === 0) return;
+  const backupUnits = units.filter((unit) => repositoryOf(unit) !== undefined);
+  if (backupUnits.length === 0) return;
   const given = new Set(units.map(({ name }) => name));
   // An archive unit that its resubmitted service no longer has is about to be destroyed.
   const known = [...state.units.keys()].filter((name) => !given.has(archivedBy(name) ?? name));
   const users = new Map<string | undefined, string[]>();
-  for (const unit of [...savers, ...known.flatMap((name) => catalog.get(name) ?? [])]) {
+  for (const unit of [...backupUnits, ...known.flatMap((name) => catalog.get(name) ?? [])]) {
     const repository = repositoryOf(unit);
     if (repository !== undefined) users.set(repository, [...(users.get(repository) ?? []), unit.name]);
   }
-  for (const unit of savers) {
+  for (const unit of backupUnits) {
     const { name } = unit;
     const owner = users.get(repositoryOf(unit))?.find((other) => other !== name);
     if (owner === undefined) continue;
@@ -198,7 +198,7 @@ type Ask = (unit: Unit, question: string) => Promise<Answers>;
  * Chooses the layout of the data of each changed unit, and resolves DataStandby=yes. The derived units then record the choice.
  * @throws FlotillaError `machine-away`, `data-layout`, `data-relocated`, `pool-missing`
  */
-export async function chooseDataStorage(
+async function chooseDataStorage(
   leader: Leader,
   units: readonly Unit[],
   unchanged: ReadonlySet<Unit>,
@@ -241,7 +241,7 @@ export async function chooseDataStorage(
 }
 
 /** A service starts with the files that it finds, and the scheduler does not know where a new service has some. */
-export async function warningsOfExistingFiles(
+async function warningsOfExistingFiles(
   leader: Leader,
   units: readonly Unit[],
 ): Promise<ReadonlyMap<string, string>> {
@@ -358,7 +358,7 @@ const poolMissing = (at: string): FlotillaError =>
  * One warning for each directory that a unit would lack after a failover. `isPlanned`: the catalog has the new definition, but not
  * yet the units that will be derived from its Data=.
  */
-export function warningsOfState(catalog: Catalog, unit: Unit, isPlanned: boolean): UnitWarning[] {
+function warningsOfState(catalog: Catalog, unit: Unit, isPlanned: boolean): UnitWarning[] {
   if (isDisposable(catalog, unit.name)) return [];
   const declared = unit.ownState.flatMap(({ kind, text }) => (kind === "data" ? text : []));
   return lostStateOf(catalog, unit.name)
@@ -396,8 +396,9 @@ function howToCover(catalog: Catalog, unit: Unit, path: string, declared: readon
   const inner = declared.find((one) => isBelow(one, path));
   if (inner !== undefined) return `replace Data=${inner} with Data=${path}`;
   if (flotilla.data) return `add Data=${path} to [X-Flotilla], or ${mount}`;
-  const restorer = requiredRestoreUnitOf(catalog, name);
-  if (restorer !== undefined) return `keep it below the directory that ${restorer} restores, or ${mount}`;
+  const restoreUnit = requiredRestoreUnitOf(catalog, name);
+  if (restoreUnit !== undefined)
+    return `keep it below the directory that ${restoreUnit} restores, or ${mount}`;
   const disposable = "if the data is disposable, set MaxDataLoss=infinity";
   // Data= is not valid in these units.
   if (runsOnce || parseUnitName(name).template !== undefined) return `${mount}; ${disposable}`;
@@ -405,7 +406,7 @@ function howToCover(catalog: Catalog, unit: Unit, path: string, declared: readon
 }
 
 /** A service that is cut off may write throughout its delay, and those writes count as lost. */
-export function warningsOfDelay(view: View, { name }: Unit): UnitWarning[] {
+function warningsOfDelay(view: View, { name }: Unit): UnitWarning[] {
   if (!isRestored(view, name)) return [];
   const [delayMs, limitMs] = [failoverDelayMs(view, name), maxDataLossMs(view, name)];
   if (limitMs === 0 || delayMs < limitMs) return [];

@@ -13,8 +13,8 @@ import { contextOf, isSet, listOf } from "../../core/unit/parse-context.ts";
 import { isPart, type Unit } from "../../core/unit/unit.ts";
 import { isBelow } from "../../core/unit/values.ts";
 import { artifactOf, artifactPath, withArtifactPath } from "../artifacts/options.ts";
-import { isRestored } from "../datasets/decisions/final-backup.ts";
 import { isInPool } from "../datasets/decisions/layout.ts";
+import { isRestored } from "../datasets/decisions/spec.ts";
 import { derivedNames, poolDirectory } from "../datasets/options/data.ts";
 import { readCommands } from "../datasets/options/state-directories.ts";
 

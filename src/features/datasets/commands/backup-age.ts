@@ -2,14 +2,14 @@ import { callMachine } from "../../../cli/machines/names.ts";
 import { formatTimeSpan } from "../../../core/unit/values.ts";
 import type { BackupView } from "../routes/backup-view.ts";
 
-/** Age of the last good backup in seconds, by our clock; null: there is none. */
+/** Age of the last successful backup in seconds, by the local clock; null if there is none. */
 export const backupAgeS = ({ at }: Pick<BackupView, "at">, nowMs: number): number | null =>
   at === null ? null : Math.max(0, Math.round((nowMs - Date.parse(at)) / 1000));
 
 /** `3 d`, `3 d (failed since)`, `never`; empty for a unit without backups. */
 export function formatVerified(backup: BackupView | undefined, nowMs: number): string {
   if (backup === undefined) return "";
-  // A member of the first release says nothing of it.
+  // A member of the first release does not send these fields.
   const { verifiedAt: at = null, problem = null } = backup;
   const ageS = backupAgeS({ at }, nowMs);
   const failure = problem === null ? "" : ageS === null ? " (failed)" : " (last attempt failed)";

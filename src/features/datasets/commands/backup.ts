@@ -27,7 +27,7 @@ import { formatVerified } from "./backup-age.ts";
 export const requestBackup = (client: Client, body: BodyOf<"POST /v1/backups">) =>
   client.call("POST /v1/backups", { body, heldMs: 1000 * (body.limitS ?? 600) });
 
-export const requestRestoreInto = (client: Client, body: BodyOf<"POST /v1/backups/into">) =>
+const requestRestoreInto = (client: Client, body: BodyOf<"POST /v1/backups/into">) =>
   client.call("POST /v1/backups/into", { body, heldMs: 1000 * (body.limitS ?? 600) });
 
 interface Options {
@@ -58,15 +58,15 @@ async function select(
 
 export const DEFAULT_S = 600;
 
-/** Adds a command that runs on the unit's machine; `tell` prints its result. */
-function addDeed(
+/** Adds a command that runs on the unit's machine; `printResult` prints its result. */
+function addOperation(
   backup: Command,
-  deed: BackupRequest["do"],
+  operation: BackupRequest["do"],
   description: string,
-  tell: (answer: BackupAnswer) => void,
+  printResult: (answer: BackupAnswer) => void,
 ): Command {
   return backup
-    .command(deed)
+    .command(operation)
     .argument("<unit>", "the service, or its backup unit")
     .description(description)
     .option("--timeout <seconds>", "timeout for the operation", atLeast(1), DEFAULT_S)
@@ -78,12 +78,12 @@ function addDeed(
       const unit = await select(session, given, options);
       const answer = await requestBackup(session.client, {
         unit,
-        do: deed,
+        do: operation,
         limitS: Math.ceil(timeout),
         snapshot,
       });
       if (json) printJson(answer);
-      else tell(answer);
+      else printResult(answer);
     });
 }
 
@@ -117,20 +117,20 @@ see when each service was last backed up and verified, run:
 
   flotillactl list-units --fields unit,backup,verified`,
   );
-  addDeed(
+  addOperation(
     backup,
     "run",
     "back up a service now and wait for the result; a backup in progress finishes first",
     (answer) => print(`${answer.unit} backed up by ${answer.by} on ${callMachine(answer.machine)}`),
   );
-  addDeed(backup, "list", "list the snapshots of a service, oldest first", printSnapshots);
-  addDeed(
+  addOperation(backup, "list", "list the snapshots of a service, oldest first", printSnapshots);
+  addOperation(
     backup,
     "verify",
     "check the repository, restore a snapshot to a scratch directory, and run the configured check on it",
     printVerification,
   ).option("--snapshot <id>", "snapshot to use (default: the latest)");
-  addDeed(
+  addOperation(
     backup,
     "init",
     "create the backup repository; this is never automatic, because an unreachable repository looks like a missing one",
@@ -161,7 +161,7 @@ see when each service was last backed up and verified, run:
     });
 }
 
-export interface RestoreOptions {
+interface RestoreOptions {
   readonly timeout: number;
   readonly snapshot?: string;
   /** ISO 8601. */
@@ -195,18 +195,18 @@ export async function restoreBackup(session: Session, unit: string, options: Res
       )
     : tellOnInterrupt(
         `${found.unit} is stopped; if the restore was already requested, it runs at the next start: ${start}`,
-        startAnew(session, found, wanted),
+        restartWithSnapshot(session, found, wanted),
       ));
   if (options.json) return printJson(outcome);
   print(`Restored ${found.unit} from snapshot ${outcome.snapshot}${asOf} on ${callMachine(outcome.machine)}`);
   tellPreviousData();
 }
 
-export const tellPreviousData = (): void =>
+const tellPreviousData = (): void =>
   tell("The previous data is kept next to the data directory, with the suffix .before-TIMESTAMP.");
 
 /** The first snapshot after `time` has the WAL for it. */
-export const firstAfter = ({ snapshots }: BackupAnswer, time: string): string | undefined =>
+const firstAfter = ({ snapshots }: BackupAnswer, time: string): string | undefined =>
   snapshots.find((snapshot) => Date.parse(snapshot.time) > Date.parse(time))?.id;
 
 /** If no snapshot covers `time` yet, this takes one. */
@@ -251,10 +251,10 @@ async function restoreSet(
   return { unit, snapshot: output, machine, time };
 }
 
-export const launchedIn = ({ unit, launched }: Pick<BackupAnswer, "unit" | "launched">): readonly string[] =>
+const launchedIn = ({ unit, launched }: Pick<BackupAnswer, "unit" | "launched">): readonly string[] =>
   launched.length > 0 ? launched : [unit];
 
-async function startAnew(
+async function restartWithSnapshot(
   session: Session,
   found: BackupAnswer,
   { snapshot: given = "latest", timeout, time }: RestoreOptions,

@@ -18,7 +18,7 @@ import { requestBackup } from "./backup.ts";
 /** Machines may need this long to measure or delete large directories. */
 const directoriesMs = 600_000;
 
-export const requestDatasets = (client: Client, name?: string) =>
+const requestDatasets = (client: Client, name?: string) =>
   client.call("GET /v1/datasets", { query: { name }, heldMs: directoriesMs });
 
 export const requestDataUpgrade = (
@@ -173,12 +173,12 @@ async function remove(
   const dataset = await fetchDataset(session, given);
   const { name } = dataset;
   const id = machine === undefined ? undefined : (await askForMachine(session.client, machine)).id;
-  const doomed = id === undefined ? allDirectories(dataset) : [oneDirectory(dataset, id, path)];
+  const selected = id === undefined ? allDirectories(dataset) : [oneDirectory(dataset, id, path)];
   if (options.dryRun || !options.yes)
-    for (const one of doomed) print(`Would delete ${locate(one)} (${one.role}, ${sizeOf(one)})`);
+    for (const one of selected) print(`Would delete ${locate(one)} (${one.role}, ${sizeOf(one)})`);
   if (options.dryRun) return;
   await requireConsent("Delete this data permanently", options.yes, session.signal);
-  for (const one of doomed) {
+  for (const one of selected) {
     showProgress(`deleting ${locate(one)}`);
     const request = requestDataDeletion(session.client, name, {
       machine: one.machine.id,

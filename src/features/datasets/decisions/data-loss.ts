@@ -4,7 +4,7 @@ import { matchGlob } from "../../../core/unit/glob.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { isBelow, normalizePath } from "../../../core/unit/values.ts";
-import { isPassing, type StateDirectory } from "../options/state-directories.ts";
+import { isTemporary, type StateDirectory } from "../options/state-directories.ts";
 import type { DatasetPaths } from "../state/dataset.ts";
 import { isRestored, requiredRestoreUnitOf, restoredDirectoriesOf, specOf } from "./spec.ts";
 
@@ -32,7 +32,7 @@ export type DataLoss =
 export const upgradeRemedy =
   "the backup units are from a release that saved only the last Data= line: run flotillactl backup upgrade";
 
-/** Empty: its data come along, or it has none. `wallMs` is the present time, in milliseconds since the epoch. */
+/** Empty if its data follow it, or it has none. `wallMs` is the present time, in milliseconds since the epoch. */
 export function dataLossesOf(view: View, unit: string, wallMs: number): DataLoss[] {
   const { catalog, state } = view;
   const directories = lostStateOf(catalog, unit).map(
@@ -57,12 +57,12 @@ export function dataLossOf(view: View, unit: string, wallMs: number): DataLoss |
   return losses.find((loss) => loss.kind === "state" && loss.remedy !== undefined) ?? losses[0];
 }
 
-/** Whether people can live with it: they say by BackupMaxAge= how old a backup may be. */
+/** Whether the unit files allow the loss, through MaxDataLoss=infinity or BackupMaxAge=. */
 export const isAcceptableLoss = (loss: DataLoss): boolean =>
   loss.kind === "state" ? loss.isDisposable === true : loss.missingMs !== null && !loss.isLate;
 
 /** The directories that stay on a unit's machine when the unit leaves it: no mount and no restore brings them along. */
-export function uncoveredStateOf(catalog: Catalog, name: string): StateDirectory[] {
+function uncoveredStateOf(catalog: Catalog, name: string): StateDirectory[] {
   const unit = catalog.get(name);
   if (!unit || unit.ownState.length === 0 || unit.isTemplate || unit.fleet.isGlobal) return [];
   const needed = closureOf(name, catalog.requirements).flatMap((one) => catalog.get(one) ?? []);
@@ -133,7 +133,7 @@ function locate(directory: StateDirectory, needed: readonly Unit[]): StateDirect
   const { volume, ...rest } = directory;
   const source = needed.flatMap((one) => one.volumeDefinitions).find(({ name }) => name === volume)?.source;
   if (source === undefined) return [directory];
-  if (source.kind !== "bind" || isPassing(source.path)) return [];
+  if (source.kind !== "bind" || isTemporary(source.path)) return [];
   return [{ ...rest, kind: "bind", text: normalizePath(source.path) ?? source.path }];
 }
 

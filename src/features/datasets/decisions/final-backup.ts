@@ -11,38 +11,38 @@ import type { View } from "../../../core/schedule/view.ts";
 import { isLossAccepted } from "../state/dataset.ts";
 import { backupUnitsInGroup, isRestored, specOf } from "./spec.ts";
 
-/** How long a service may be down for its last backup, in milliseconds. */
-export const LAST_BACKUP_MS_MAX = 60_000;
+/** How long a service may be down for its final backup, in milliseconds. */
+export const FINAL_BACKUP_MS_MAX = 60_000;
 
-/** The backup that is needed before a unit that saves another one may leave its machine. */
-interface LastBackup {
-  /** The unit that is saved. */
+/** The backup that a backup unit must make before it may leave its machine. */
+interface FinalBackup {
+  /** The service. */
   readonly of: string;
-  /** That unit was stopped and released, so a backup is complete from now on. */
+  /** The service has been stopped and released, so a backup that starts now has every write. */
   readonly isDue: boolean;
 }
 
 /**
- * The backup that `saver` makes on `machine` after its service was stopped there for a planned move or an orderly shutdown,
+ * The backup that `backupUnit` makes on `machine` after its service was stopped there for a planned move or an orderly shutdown,
  * so that the service finds all its data where it starts next. Undefined: none is needed, or it is done.
  */
-export function lastBackupBy(view: View, saver: string, machine: string): LastBackup | undefined {
+export function finalBackupBy(view: View, backupUnit: string, machine: string): FinalBackup | undefined {
   const { state, catalog } = view;
-  const { of, isForStopped } = catalog.get(saver)?.flotilla.backup ?? {};
-  const placement = state.placements.get(saver);
+  const { of, isForStopped } = catalog.get(backupUnit)?.flotilla.backup ?? {};
+  const placement = state.placements.get(backupUnit);
   if (!supports(state, "newest-data") || of === undefined || !isForStopped) return undefined;
   if (placement?.machine !== machine || !placement.exclusive) return undefined;
-  if (!state.moves.has(saver) && state.machines.get(machine)?.status !== "draining") return undefined;
-  if (catalog.requirements(saver).has(of)) return undefined;
+  if (!state.moves.has(backupUnit) && state.machines.get(machine)?.status !== "draining") return undefined;
+  if (catalog.requirements(backupUnit).has(of)) return undefined;
   if (isUnknown(view, of, machine)) return { of, isDue: false };
   if (!needsBackup(view, of, machine)) return undefined;
   if (state.backups.get(of)?.last === placement.generation) return undefined;
   return { of, isDue: !state.placements.has(of) };
 }
 
-/** Units on `machine` that save `unit` once it has been stopped there. */
+/** The backup units on `machine` that save `unit` once it has been stopped there. */
 export const finalBackupUnitsOf = (view: View, unit: string, machine: string): string[] =>
-  backupUnitsInGroup(view.catalog, unit).filter((one) => lastBackupBy(view, one, machine)?.of === unit);
+  backupUnitsInGroup(view.catalog, unit).filter((one) => finalBackupBy(view, one, machine)?.of === unit);
 
 /** Whether a backup unit of the unit's group is about to leave `machine`, usually after a final backup. */
 export const isBackupLeaving = ({ state, catalog }: View, unit: string, machine: string): boolean =>
@@ -54,8 +54,8 @@ export const isBackupLeaving = ({ state, catalog }: View, unit: string, machine:
   );
 
 /**
- * The unit that will save a running unit once that has been stopped to move; undefined: none can. `isNoted`: the cluster
- * knows already that the newest data of the unit are here.
+ * The unit that will make the final backup if a running service moves; undefined if none can. `isNoted`: the dataset already
+ * records the present placement.
  */
 export function futureBackupUnit(view: View, unit: string): { by: string; isNoted: boolean } | undefined {
   const { state, catalog } = view;
@@ -66,7 +66,7 @@ export function futureBackupUnit(view: View, unit: string): { by: string; isNote
   return { by, isNoted: state.newestData.get(unit)?.stay === placementNumberOf(placement) };
 }
 
-/** Whether the unit may have run here in a stay that is not recorded yet. Its release will tell. */
+/** Whether the unit may have run here in a placement that is not recorded yet. This is resolved when it is released. */
 function isUnknown(view: View, unit: string, machine: string): boolean {
   const placement = view.state.placements.get(unit);
   const noted = view.state.newestData.get(unit)?.stay ?? 0;
@@ -74,9 +74,9 @@ function isUnknown(view: View, unit: string, machine: string): boolean {
 }
 
 /**
- * Whether the newest data of a unit are on this machine alone, and its next start begins with a backup. If the unit failed
- * here, its data may be the reason: then the last backup from before is the better one. From format 7 on the move
- * itself says so, because a failure long ago must not make a planned move lose writes.
+ * Whether the newest data of a service are only on this machine, and its next start restores a snapshot. If the service failed
+ * here, its data may be the cause, and the previous backup is the better one. From format 7 on, the move itself states this,
+ * because an old failure must not make a planned move lose writes.
  */
 function needsBackup(view: View, unit: string, machine: string): boolean {
   const { state } = view;
@@ -87,13 +87,13 @@ function needsBackup(view: View, unit: string, machine: string): boolean {
   return isRestored(view, unit);
 }
 
-/** Follows a backup unit that saves its stopped service. After a good run it may leave the machine too. */
-export function decideLastBackup(
+/** Tracks a final backup. After a successful run, the backup unit may leave the machine too. */
+export function decideFinalBackup(
   { view, machines }: Situation,
   placement: Placement,
 ): Verdict<Decision> | undefined {
   const { unit, machine, bootId, generation } = placement;
-  const last = lastBackupBy(view, unit, machine);
+  const last = finalBackupBy(view, unit, machine);
   if (!last?.isDue) return undefined;
   const seen = machines.get(machine);
   if (seen?.units) {
@@ -110,11 +110,11 @@ export function decideLastBackup(
   }
   const problem = seen?.unitProblem(unit);
   if (problem !== undefined) return { ...cancelDeparture(view, placement, problem), holdMs: REFUSING_MS_MAX };
-  const reason = `${unit} did not finish the final snapshot of ${last.of} within ${LAST_BACKUP_MS_MAX / 1_000} s`;
-  return { ...cancelDeparture(view, placement, reason), holdMs: LAST_BACKUP_MS_MAX };
+  const reason = `${unit} did not finish the final snapshot of ${last.of} within ${FINAL_BACKUP_MS_MAX / 1_000} s`;
+  return { ...cancelDeparture(view, placement, reason), holdMs: FINAL_BACKUP_MS_MAX };
 }
 
-/** The result of a unit's run in this generation. `unseen`: it has ended, and nobody knows how. */
+/** The result of a unit's run in this generation. `unseen`: it has ended with an unknown result. */
 function judgeLastRun(
   seen: Seen & { readonly state: UnitState | undefined },
   generation: number,

@@ -1,7 +1,7 @@
 import type { DecisionHooks } from "../../../core/schedule/hooks.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
-import { decideLastBackup, LAST_BACKUP_MS_MAX } from "./final-backup.ts";
+import { decideFinalBackup, FINAL_BACKUP_MS_MAX } from "./final-backup.ts";
 import { dataRefusals, lossesOfMove } from "./placement.ts";
 import { requiredRestoreUnitOf } from "./spec.ts";
 
@@ -16,9 +16,9 @@ export const hooks: DecisionHooks = {
   scoreMachines: preferData,
   dataMachine: ({ state }, unit) => state.newestData.get(unit)?.machine,
   forbidsMove: (view, group) => lossesOfMove(view, group).length > 0,
-  decideFinalWork: decideLastBackup,
+  decideFinalWork: decideFinalBackup,
   finalWorkMs: ({ catalog }, units) =>
-    units.some((unit) => catalog.get(unit)?.flotilla.backup !== undefined) ? LAST_BACKUP_MS_MAX : undefined,
+    units.some((unit) => catalog.get(unit)?.flotilla.backup !== undefined) ? FINAL_BACKUP_MS_MAX : undefined,
 };
 
 /** The service may write throughout the delay, so the default must not use up a loss limit that the user has chosen. */

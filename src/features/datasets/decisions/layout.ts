@@ -12,7 +12,7 @@ import { declaredPaths } from "./data-loss.ts";
 import { derivedLayoutOf } from "./spec.ts";
 
 // A dataset is one directory, so that it can be snapshotted and replaced at once. In the plain layout that is the service's own
-// directory. In the mounted layout, which several directories and the pool need, it contains them: see backup/layout.sh.
+// directory. In the mounted layout, which several directories and the pool need, it contains them: see ../scripts/layout.sh.
 
 /** The directories that the service sees. */
 export const directoriesOf = ({ directory, mounts }: DatasetPaths): readonly string[] =>
@@ -127,7 +127,7 @@ export function refuseRelocation(view: View, { name, flotilla }: Unit): void {
   );
 }
 
-export type DirectoryRole = "newest" | "replica" | "snapshots" | "superseded" | "set-aside";
+type DirectoryRole = "newest" | "replica" | "snapshots" | "superseded" | "set-aside";
 
 /** The record of a service's data, or that of a replica set in the same terms. */
 export interface Dataset extends NewestData {
@@ -138,7 +138,7 @@ export interface Dataset extends NewestData {
 export function findDataset({ state }: View, name: string): Dataset | undefined {
   const set = state.replicaSets.get(name);
   if (!set) return state.newestData.get(name);
-  const all = Object.values(set.seats).map((seat) => seat.machine);
+  const all = Object.values(set.seats).map((assignment) => assignment.machine);
   const machine = machineOfPrimary(set) ?? all[0] ?? "";
   return {
     machine,
@@ -154,6 +154,7 @@ export function findDataset({ state }: View, name: string): Dataset | undefined 
 interface Found {
   readonly kind: "data" | "set-aside" | "snapshots";
   readonly path: string;
+  /** As in `DataDirectory`. */
   readonly stay: number;
 }
 

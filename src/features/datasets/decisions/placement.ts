@@ -86,7 +86,7 @@ function inheritedPin(view: View, unit: string): Pin | undefined {
 }
 
 /** A service that a planned operation would separate from some of its data. */
-export interface PlannedLoss {
+interface PlannedLoss {
   readonly unit: string;
   readonly reason: string;
 }

@@ -20,8 +20,8 @@ import { specOf } from "./spec.ts";
 const STOPPING_MS = 5_000;
 
 /**
- * Backup=: records when a unit was last saved, and reports when that is longer ago than BackupMaxAge=. `countedMs` is the start
- * of the run that was recorded last: it says nothing about a new unit of the same name.
+ * Records successful backups, and reports one that is older than BackupMaxAge=. `countedMs` is the start of the run that was
+ * recorded last, which must not count again for a new unit of the same name.
  */
 export function decideBackup(
   { view, machines, wallMs }: Situation,
@@ -46,7 +46,7 @@ export function decideBackup(
     service && observed?.of(by).active === "failed" && observed.of(service).active === "active";
   if (hasFailed && run && run.startedAtMs > (lastAt ?? 0) && last?.failingSince === undefined)
     return { task: { kind: "backup-failed", unit, by, startedAt: run.startedAtMs }, holdMs: STOPPING_MS };
-  // A unit on no machine has nothing new to save. Before the first run it is enough that its saver is placed.
+  // A service that is not placed has nothing new to save. Before the first run, it is enough that its backup unit is placed.
   if (maxAgeMs === undefined || last?.isLate || !(placement || placements.has(unit))) return {};
   const fromMs = lastAt ?? newestData.get(unit)?.copy?.since ?? placement?.since;
   if (fromMs === undefined) return {};
@@ -60,14 +60,14 @@ export function decideBackup(
 export interface DueVerification {
   readonly unit: string;
   readonly machine: string;
-  /** The same for every leader until the members agree on a result: the next one takes over what this one has begun. */
+  /** Unchanged until a result is committed, so that a new leader can resume the verification. */
   readonly attempt: string;
 }
 
 /** The first verification, and the next one after a failure, is due after this share of BackupVerify=. */
 const SOONER = 1 / 10;
 const SOONER_MS_MAX = 86_400_000;
-/** How long after finding its machine busy a unit is looked at again, in milliseconds. */
+/** How long a verification waits if its machine is busy with another, in milliseconds. */
 const TURN_MS = 60_000;
 
 /** BackupVerify=: when the latest snapshot is verified again. `busy` are the machines that verify one now. */
@@ -124,7 +124,7 @@ function decideReplication(
 ): Verdict<Command> {
   const { state, catalog } = view;
   const backup = state.backups.get(unit);
-  const by = saverOf(view, unit);
+  const by = backupUnitOf(view, unit);
   const observed = machines.get(dataset.machine)?.units;
   if (by === undefined || observed?.of(unit).active !== "active" || observed.of(by).active !== "failed")
     return {};
@@ -132,7 +132,7 @@ function decideReplication(
   const startedAt = observed.of(by).state?.run?.startedAtMs ?? 0;
   if (startedAt <= Math.max(backup?.at ?? 0, copy ? copy.since + SETTLE_MS : 0)) return {};
   if (backup?.failingSince === undefined) return { task: { kind: "backup-failed", unit, by, startedAt } };
-  // decideCopyPlace handles a standby that is down.
+  // decideStandby handles a standby that is down.
   if (!copy || state.machines.get(copy.machine)?.status !== "up") return {};
   if (startedAt - Math.max(backup.failingSince, copy.since) < FAILING_MS_MAX) return {};
   const machine = nextStandby(view, unit, dataset);
@@ -155,7 +155,7 @@ export function decideFirstRun({ view, machines }: Situation, unit: string): Ver
   const backup = view.state.backups.get(unit);
   if (!dataset?.copy || backup?.at != null || !isCurrent(view, unit, dataset)) return {};
   const observed = machines.get(dataset.machine)?.units;
-  const by = saverOf(view, unit);
+  const by = backupUnitOf(view, unit);
   if (by === undefined || view.homeOf(by) !== dataset.machine || observed?.of(unit).active !== "active")
     return {};
   const hasRun =
@@ -164,7 +164,7 @@ export function decideFirstRun({ view, machines }: Situation, unit: string): Ver
   return hasRun ? {} : { task: by, holdMs: FIRST_RUN_MS };
 }
 
-const saverOf = ({ state, catalog }: View, unit: string): string | undefined =>
+const backupUnitOf = ({ state, catalog }: View, unit: string): string | undefined =>
   state.backups.get(unit)?.by ?? specOf(catalog, unit).backupUnit;
 
 export interface Cleanup extends Superseded {
@@ -179,27 +179,27 @@ export function decideCleanup({ view, machines }: Situation, unit: string): Verd
   if (!dataset?.paths || !isCurrent(view, unit, dataset)) return {};
   if (view.state.backups.get(unit)?.machine !== dataset.machine) return {};
   const left = dataset.superseded?.find(({ machine }) => machines.get(machine)?.phase === "ready");
-  const isKept = view.catalog.get(saverOf(view, unit) ?? "")?.flotilla.backup?.excludesFiles ?? true;
+  const isKept = view.catalog.get(backupUnitOf(view, unit) ?? "")?.flotilla.backup?.excludesFiles ?? true;
   return left ? { task: { ...left, directory: dataset.paths.directory, isKept } } : {};
 }
 
-/** How long the only copy may be on a machine that is away, in milliseconds. A large server takes ten minutes to reboot. */
+/** How long a standby may be unavailable before it is replaced, in milliseconds. A large server takes ten minutes to reboot. */
 const AWAY_MS_MAX = 900_000;
 /** A small MaxDataLoss= must not turn every short absence into a full copy. */
 const REBOOT_MS = 60_000;
 
 /**
- * Another machine gets the copies of a unit's data when the present one is gone. A machine that reboots has a good copy when it is
- * back, and a new one may take hours. But the copy grows old meanwhile: no older than BackupMaxAge= and MaxDataLoss= allow.
+ * Replaces a standby that is gone. A rebooting standby returns with a usable replica, whereas a new one may need hours, so the
+ * decision waits for as long as BackupMaxAge= and MaxDataLoss= allow the replica to age.
  */
-export function decideCopyPlace(now: Situation, unit: string): Verdict<Command> {
-  const task = chooseCopyPlace(now.view, unit);
-  const againMs = task ? patienceMs(now, unit) : 0;
+export function decideStandby(now: Situation, unit: string): Verdict<Command> {
+  const task = chooseStandby(now.view, unit);
+  const againMs = task ? remainingWaitMs(now, unit) : 0;
   return againMs > 0 ? { againMs } : task ? { task } : {};
 }
 
-/** How much longer the present copy is waited for, in milliseconds. */
-function patienceMs({ view, nowMs, wallMs, suspectedSinceMs }: Situation, unit: string): number {
+/** How much longer to wait for the present standby, in milliseconds. */
+function remainingWaitMs({ view, nowMs, wallMs, suspectedSinceMs }: Situation, unit: string): number {
   const { newestData, machines, backups } = view.state;
   const host = machines.get(newestData.get(unit)?.copy?.machine ?? "");
   const savedAt = backups.get(unit)?.at ?? null;
@@ -211,10 +211,10 @@ function patienceMs({ view, nowMs, wallMs, suspectedSinceMs }: Situation, unit: 
 }
 
 /**
- * Chooses the machine that keeps the copies of a unit's data; undefined: nothing has to change. Earlier copies do not count any
- * more then. So it is done only while the unit runs with its newest data, which can be copied anew.
+ * Chooses a new standby; undefined if none is needed. The choice invalidates earlier replicas, so it is made only while the
+ * service runs with its newest data and can replicate them again.
  */
-export function chooseCopyPlace(view: View, unit: string): CommandOf<"copy-place"> | undefined {
+export function chooseStandby(view: View, unit: string): CommandOf<"copy-place"> | undefined {
   const { state, catalog } = view;
   const newest = state.newestData.get(unit);
   const placement = state.placements.get(unit);
@@ -229,8 +229,8 @@ export function chooseCopyPlace(view: View, unit: string): CommandOf<"copy-place
   return machine === undefined ? undefined : { kind: "copy-place", unit, stay: newest.stay, machine };
 }
 
-/** Whether nobody has said that the machine is gone for good: then it has its copies when it is back. */
-export const mayReturn = (machine: MachineRecord): boolean =>
+/** Whether the machine may return with its replicas, because nobody has declared it permanently gone. */
+const mayReturn = (machine: MachineRecord): boolean =>
   !machine.isRemoving && !machine.isDrained && (isObeying(machine) || machine.suspected?.isDead !== true);
 
 /** The public keys with which a standby lets one dataset replicate. */

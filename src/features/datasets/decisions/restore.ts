@@ -59,7 +59,7 @@ export function mountsNeededBy(
   });
 }
 
-export interface SnapshotForm {
+interface SnapshotForm {
   /** The kind of data; empty if neither service states one. */
   readonly kind: string;
   /** The restore hook must turn the snapshot into data. A btrfs snapshot holds the data themselves. */
@@ -112,6 +112,6 @@ function expectIndependent(view: View, source: BackupRoles, target: BackupRoles)
 }
 
 function machinesOf({ state }: View, { unit, by }: BackupRoles): string[] {
-  const seats = Object.values(state.replicaSets.get(unit)?.seats ?? {});
-  return [state.placements.get(by), ...seats].flatMap((place) => place?.machine ?? []);
+  const assignments = Object.values(state.replicaSets.get(unit)?.seats ?? {});
+  return [state.placements.get(by), ...assignments].flatMap((place) => place?.machine ?? []);
 }

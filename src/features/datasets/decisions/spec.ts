@@ -138,17 +138,17 @@ export function derivedLayoutOf(catalog: Catalog, service: string): DatasetPaths
 
 /** The units that take part in the backups to one destination. A service can have two: a standby and a repository. */
 export interface BackupRoles {
-  /** The unit that is saved, and the one that saves it. */
+  /** The service, and its backup unit. */
   readonly unit: string;
   readonly by: string;
-  /** The unit that restores its data before it starts. */
+  /** Its restore unit. */
   readonly restore: string | undefined;
   /** Launched units that are down during a restore, the unit itself among them. */
   readonly launched: readonly string[];
 }
 
 /**
- * What is known of the backups of `name`, the unit that is saved or the one that saves it.
+ * Finds these units from the name of a service or of its backup unit.
  * For a service with both a standby and a repository, the service's name selects the repository.
  * @throws FlotillaError `unit-not-found`, `backup-none`, `backup-ambiguous`
  */
@@ -161,17 +161,21 @@ export function backupRolesOf({ state, catalog }: View, name: string): BackupRol
   const unit = archivedBy(name) ?? backup?.of ?? primary?.template ?? name;
   const all = [...state.units.keys()];
   const record = catalog.get(unit)?.flotilla.data?.archiveMs ? derivedNames(unit).archive : unit;
-  const savers =
+  const backupUnits =
     unit === name || primary ? all.filter((one) => catalog.get(one)?.flotilla.backup?.of === record) : [name];
-  const [by, another] = savers;
+  const [by, another] = backupUnits;
   if (by === undefined)
     throw new FlotillaError("backup-none", `${name} has no backup unit`, {
       hint: "add a unit with Backup= in [X-Flotilla]; see flotillactl templates backup.service",
     });
   if (another !== undefined)
-    throw new FlotillaError("backup-ambiguous", `${name} has several backup units: ${savers.join(" and ")}`, {
-      hint: "specify the backup unit instead of the service",
-    });
+    throw new FlotillaError(
+      "backup-ambiguous",
+      `${name} has several backup units: ${backupUnits.join(" and ")}`,
+      {
+        hint: "specify the backup unit instead of the service",
+      },
+    );
   const restore = all.find((one) => catalog.get(one)?.flotilla.restores === unit);
   const isLaunched = (one: string) => state.units.get(one)?.desired === "launched";
   // A restore unit that somebody has started stays active without its service, and would not run again.
@@ -183,12 +187,12 @@ export function backupRolesOf({ state, catalog }: View, name: string): BackupRol
 /** The key of the record of these backups. An archive unit has a record of its own. */
 export const recordOf = ({ unit, by }: BackupRoles): string => (archivedBy(by) ? by : unit);
 
-/** The unit whose settings a verification uses. An archive unit has those for a restore itself. */
+/** The unit whose settings a verification uses. An archive unit has its own restore settings. */
 export const verifierOf = ({ by, restore }: BackupRoles): string | undefined =>
   archivedBy(by) ? undefined : restore;
 
 /** What the snapshots at one destination contain, and how they can be restored. */
-export interface SnapshotSpec {
+interface SnapshotSpec {
   readonly directories: readonly string[];
   /** Kinds that differ only in how a snapshot is taken count as one. Undefined if the backup unit states none. */
   readonly kind: string | undefined;

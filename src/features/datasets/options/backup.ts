@@ -18,7 +18,7 @@ import type { Unit } from "../../../core/unit/unit.ts";
 import { parseTimeSpan, splitWords } from "../../../core/unit/values.ts";
 import { FlotillaError } from "../../../util/error.ts";
 
-/** What a unit says about the backups that it makes. */
+/** The options of a backup unit. */
 export interface BackupOptions {
   readonly of: string;
   readonly maxAgeMs: number | undefined;
@@ -26,11 +26,11 @@ export interface BackupOptions {
   readonly verifyMs: number | undefined;
   /** restic's repository, if the unit file names it. It may also be in a secret file. */
   readonly repository: string | undefined;
-  /** It can save a stopped service: it says BACKUP_STOPPED=no, which the cluster changes to yes for such a run. */
+  /** It can save a stopped service: it sets BACKUP_STOPPED=no, which the cluster changes to yes for such a run. */
   readonly isForStopped: boolean;
   /** Its command has an --exclude option, so a snapshot may lack files of the directory. */
   readonly excludesFiles: boolean;
-  /** It saves to the disk of another machine: it says BACKUP_COPY=, and the cluster chooses the machine. */
+  /** It replicates to a standby, which the cluster chooses: it sets BACKUP_COPY=. */
   readonly isForMachine: boolean;
 }
 

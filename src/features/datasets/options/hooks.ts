@@ -29,9 +29,9 @@ declare module "../../../core/unit/flotilla.ts" {
   interface FlotillaOptions {
     /** The data that the service declares; undefined: it has no Data=. */
     readonly data: DataOptions | undefined;
-    /** What this unit saves, and how old that may get; undefined: it saves nothing. */
+    /** Undefined unless this is a backup unit. */
     readonly backup: BackupOptions | undefined;
-    /** The unit whose data this one restores before that starts. */
+    /** Of a restore unit: the service whose data it restores. */
     readonly restores: string | undefined;
     /** Of a backup or restore unit: BACKUP_DIRECTORY in its environment. */
     readonly backupDirectory: string | undefined;
@@ -46,7 +46,7 @@ declare module "../../../core/unit/flotilla.ts" {
 
 declare module "../../../core/unit/unit.ts" {
   interface Unit {
-    /** Directories in which it keeps state. */
+    /** The directories in which the service keeps state. */
     readonly ownState: readonly StateDirectory[];
     readonly volumeDefinitions: readonly VolumeDefinition[];
   }
@@ -240,7 +240,7 @@ export const hooks: OptionHooks = {
   readUnit: (ctx) => ({
     ownState: readOwnState(ctx),
     volumeDefinitions: readVolumeDefinitions(ctx),
-    // Backup and restore units only hold something for a moment, for their own service.
+    // Backup and restore units have no setup of their own: they act briefly on behalf of their service.
     ...((hasOption(ctx, "Backup") || hasOption(ctx, "Restore")) && { setup: undefined }),
   }),
   warn: warnOfRepositoryPassword,

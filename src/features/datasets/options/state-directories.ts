@@ -10,22 +10,23 @@ import { commandAt } from "../../../core/unit/side-effects.ts";
 import { isBelow, normalizePath, splitWords } from "../../../core/unit/values.ts";
 import { artifactDirectory } from "../../artifacts/options.ts";
 
-// Reads the command lines of podman, docker and nerdctl. Quadlet files arrive here as such command lines.
+// Finds the directories in which a service keeps state, from its unit options and its command lines. These include the command
+// lines of podman, docker and nerdctl, into which Quadlet files are converted.
 
 export type Runtime = "podman" | "docker" | "nerdctl";
 
-/** What is behind a path in a container. `none`: nothing that lasts, or nothing that the container can change. */
-export type MountSource =
+/** The source of a mount in a container. `none`: it is temporary, read-only or shared by all machines. */
+type MountSource =
   | { readonly kind: "bind"; readonly path: string }
   | { readonly kind: "volume"; readonly name: string }
   | { readonly kind: "anonymous" | "none" };
 
-export interface ContainerMount {
+interface ContainerMount {
   readonly source: MountSource;
   readonly target: string;
 }
 
-/** A volume that `volume create` puts somewhere else than into the runtime's own directory. */
+/** A volume that `volume create` puts outside the runtime's own directory. */
 export interface VolumeDefinition {
   readonly name: string;
   readonly source: MountSource;
@@ -54,7 +55,7 @@ export function containerOf(
   return { runtime: call.runtime, mounts };
 }
 
-export function volumeDefinitionOf(words: readonly string[]): VolumeDefinition | undefined {
+function volumeDefinitionOf(words: readonly string[]): VolumeDefinition | undefined {
   const call = callOf(words);
   if (call?.verb !== "volume create") return undefined;
   const { options, rest } = splitOptions(call.rest);
@@ -176,12 +177,12 @@ export function readCommands(ctx: ParseContext, key: string): Command[] {
 }
 
 /** The words of a list option in `[Service]`. */
-export const readWords = (ctx: ParseContext, key: string): { text: string; line: number }[] =>
+const readWords = (ctx: ParseContext, key: string): { text: string; line: number }[] =>
   listOf(ctx, "Service", key).flatMap(({ value, line }) =>
     (splitWords(value, "drop") ?? []).map((word) => ({ text: expandKnown(ctx, word), line })),
   );
 
-/** A specifier that only the machine can expand stays, so that the rest of a path is still known. */
+/** A specifier that only the machine can expand is kept, so that the rest of a path is still known. */
 const expandKnown = ({ name }: ParseContext, text: string): string =>
   text.replace(/%./gu, (specifier) => expandSpecifiers(specifier, name) ?? specifier);
 
@@ -242,7 +243,17 @@ export interface StateDirectory extends Item {
 /** Options that tell programs where to keep their data, as in `--dir /var/lib/x` and `--datadir=/var/lib/x`. */
 const dataOption = /^--?(dir|dbpath|data|data[-_.]?(dir|directory|path)|storage\.tsdb\.path)$/i;
 /** Directories without lasting state. */
-const passing = ["/run", "/tmp", "/var/run", "/var/tmp", "/var/cache", "/var/log", "/dev", "/proc", "/sys"];
+const temporaryDirectories = [
+  "/run",
+  "/tmp",
+  "/var/run",
+  "/var/tmp",
+  "/var/cache",
+  "/var/log",
+  "/dev",
+  "/proc",
+  "/sys",
+];
 /** Parts of the machine that containers commonly get without `:ro`. Other paths in /etc, such as /etc/letsencrypt, are state. */
 const machineFiles = [
   ..."localtime timezone hosts hostname resolv.conf machine-id os-release passwd group ssl/certs pki/ca-trust"
@@ -287,7 +298,7 @@ export function readOwnState(ctx: ParseContext): readonly StateDirectory[] {
   ];
   const links = isDynamic(ctx) ? stateDirectories.map(({ text }) => text) : [];
   return all
-    .filter(({ kind, text }) => kind === "data" || !isPassing(text))
+    .filter(({ kind, text }) => kind === "data" || !isTemporary(text))
     .map((one) => withPrivatePath(one, links));
 }
 
@@ -301,7 +312,8 @@ export const readVolumeDefinitions = (ctx: ParseContext): VolumeDefinition[] =>
     .flatMap((key) => readCommands(ctx, key))
     .flatMap(({ words }) => volumeDefinitionOf(words) ?? []);
 
-export const isPassing = (path: string): boolean => passing.some((directory) => isBelow(path, directory));
+export const isTemporary = (path: string): boolean =>
+  temporaryDirectories.some((directory) => isBelow(path, directory));
 
 function plain(ctx: ParseContext, path: string, line: number): StateDirectory[] {
   const text = normalizePath(path);
@@ -355,7 +367,7 @@ function mounted(ctx: ParseContext, mount: ContainerMount, line: number, runtime
     return { target, state: { ...common, kind: "volume", text, volume: source.name } };
   }
   if (source.kind !== "bind") return { target };
-  // A path with an unknown variable stays as it is written, and nothing covers it.
+  // A path with an unknown variable is kept as written, and no backup or mount covers it.
   const text = normalizePath(absolute(ctx, source.path)) ?? source.path;
   const isOfMachine = /^\/$|^%d|\.sock(et)?$/.test(text) || machineFiles.some((path) => isBelow(text, path));
   return isOfMachine ? { target } : { target, state: { ...common, kind: "bind", text } };

@@ -9,7 +9,7 @@ import { resultOf } from "../../../core/leader/propose.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { requestElection, restoreRequest } from "../../replica-sets/requests.ts";
-import { shareFinding } from "../controller.ts";
+import { recordVerification } from "../controller.ts";
 import { checkRestoreInto, chooseSnapshot, mountsNeededBy, restoreTargetOf } from "../decisions/restore.ts";
 import { type BackupRoles, backupRolesOf, recordOf, snapshotSpecOf, verifierOf } from "../decisions/spec.ts";
 import { archivedBy, derivedNames } from "../options/data.ts";
@@ -108,7 +108,8 @@ export const backupRoutes = [
       const { by, unit, launched } = backupRoles;
       if (body.time !== undefined) expectPointInTime(leading, backupRoles, body.do);
       const home = homeOf(leading, backupRoles);
-      const perform = (deed: BackupOperation) => leading.machineRequests.backup(home, by, deed, body.limitS);
+      const perform = (operation: BackupOperation) =>
+        leading.machineRequests.backup(home, by, operation, body.limitS);
       const known = {
         unit,
         by,
@@ -141,7 +142,9 @@ export const backupRoutes = [
           const verified = perform({ do: "verify", snapshot: id, restore: verifierOf(backupRoles) });
           const isLatest = (body.snapshot ?? "latest") === "latest";
           const about = { unit: recordOf(backupRoles), by, machine: home.id };
-          const output = await (isLatest ? shareFinding(leading.leader, about, id, verified) : verified);
+          const output = await (isLatest
+            ? recordVerification(leading.leader, about, id, verified)
+            : verified);
           return { ...known, output, checked: checksIn(output) };
         }
         case "ask": {

@@ -175,7 +175,7 @@ async function deleteDirectory(leading: Leading, unit: string, machine: string, 
 }
 
 /** Combines the record of a dataset with the directories that the machines report now. */
-export async function viewDataset(leading: Leading, name: string): Promise<DatasetView> {
+async function viewDataset(leading: Leading, name: string): Promise<DatasetView> {
   const { view } = leading.leader;
   const { machines, units, placements, replicaSets } = view.state;
   const dataset = datasetOf(view, name);

@@ -10,8 +10,8 @@ const routes = [...backupRoutes, ...dataRoutes];
 
 const machineRequests = (to: ConnectOptionsOf) => ({
   /** Runs an action on the backups that `unit` makes on this machine, and returns its output. */
-  backup: (machine: MachineRecord, unit: string, deed: BackupOperation, limitS: number) =>
-    doBackup(to(machine), unit, deed, limitS),
+  backup: (machine: MachineRecord, unit: string, operation: BackupOperation, limitS: number) =>
+    doBackup(to(machine), unit, operation, limitS),
   /** Copies a snapshot of a service on `source` to a directory beside the data of another service on `target`. */
   transfer: (source: MachineRecord, target: MachineRecord, transfer: Transfer, signal: AbortSignal) =>
     transferSnapshot(to(source), to(target), transfer, signal),

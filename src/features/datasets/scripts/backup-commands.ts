@@ -4,12 +4,12 @@ import { FlotillaError } from "../../../util/error.ts";
 import { archivedBy } from "../options/data.ts";
 import { programText } from "./program.ts";
 
-/** What can be done with a unit's backups, on its machine. */
+/** An operation on the backups of a service, which runs on its machine. */
 export type BackupOperation =
   | { readonly do: "init" | "list" | "run" }
   /**
-   * With `attempt`, at low cost, and not again if the same attempt has ended well. With `restore`, by the repository, secret and
-   * hook of that restore unit.
+   * With `attempt`, it runs at low priority, and is skipped if that attempt has already succeeded. With `restore`, it uses the
+   * repository, secret and hook of that restore unit.
    */
   | {
       readonly do: "verify";
@@ -17,7 +17,7 @@ export type BackupOperation =
       readonly attempt?: string;
       readonly restore?: string | undefined;
     }
-  /** Asks the restore unit for a snapshot; reads the result; takes the request back. */
+  /** Requests a snapshot from the restore unit. `asked` reads the result, and `withdraw` cancels the request. */
   | {
       readonly do: "ask";
       readonly restore: string;
@@ -59,9 +59,7 @@ export interface TransferSide {
 /** systemd removes a private /var/tmp however its unit ends; after a power cut, at the next boot. */
 const inScratch = "-p PrivateTmp=yes --setenv=SCRATCH=/var/tmp/verify";
 
-/**
- * For what no person waits for: it gets what others leave, at most half a core, and is the first to go when memory is short.
- */
+/** For background work: the lowest priority, at most half a core, and the first choice of the OOM killer. */
 const atLowCost =
   "-p Nice=19 -p CPUWeight=1 -p CPUQuota=50% -p IOWeight=1 -p IOSchedulingClass=idle -p OOMScoreAdjust=1000";
 
@@ -70,16 +68,16 @@ const call = (...args: string[]): string[] => ["sh", "-ec", programText("request
 /** A program closes its standard input, and this keeps it as descriptor 5. */
 const withInput = (program: string): string => `exec 5<&0\n${programText(program)}`;
 
-/** The command for `unit`, which saves another one. What it starts ends after `limitS`. */
-export function backupCommand(unit: string, deed: BackupOperation, limitS: number): readonly string[] {
+/** The command line of an operation of the backup unit `unit`. Its processes are stopped after `limitS`. */
+export function backupCommand(unit: string, operation: BackupOperation, limitS: number): readonly string[] {
   const inUnit = (options: string, restore: string, ...args: string[]) =>
     call("in_unit", unit, String(limitS), programText("store"), options, restore, ...args);
-  switch (deed.do) {
+  switch (operation.do) {
     case "init":
     case "list":
-      return inUnit("", "", deed.do);
+      return inUnit("", "", operation.do);
     case "verify": {
-      const { snapshot, attempt = "", restore = "" } = deed;
+      const { snapshot, attempt = "", restore = "" } = operation;
       return inUnit(
         attempt === "" ? inScratch : `${inScratch} ${atLowCost}`,
         restore,
@@ -89,24 +87,24 @@ export function backupCommand(unit: string, deed: BackupOperation, limitS: numbe
       );
     }
     case "stage":
-      return inUnit("", "", "stage", deed.snapshot, deed.time ?? "");
+      return inUnit("", "", "stage", operation.snapshot, operation.time ?? "");
     case "run":
       return call("run", unit, String(limitS));
     case "ask":
       return call(
         "ask",
-        `${restoreDirectory}/${deed.restore}`,
-        deed.snapshot,
-        ...(archivedBy(unit) ? [deed.time ?? "", "archive"] : deed.time ? [deed.time] : []),
+        `${restoreDirectory}/${operation.restore}`,
+        operation.snapshot,
+        ...(archivedBy(unit) ? [operation.time ?? "", "archive"] : operation.time ? [operation.time] : []),
       );
     case "asked":
     case "withdraw":
-      return call(deed.do, `${restoreDirectory}/${deed.restore}`);
+      return call(operation.do, `${restoreDirectory}/${operation.restore}`);
     case "swap":
     case "keep":
     case "revert": {
-      const { attempt, service, restore = "", settings = "" } = deed;
-      const step = [deed.do, attempt, service, restore];
+      const { attempt, service, restore = "", settings = "" } = operation;
+      const step = [operation.do, attempt, service, restore];
       return call("in_unit", unit, String(limitS), programText("into"), "", settings, ...step);
     }
   }
@@ -137,7 +135,7 @@ export interface Snapshot {
   /** When its run began. */
   readonly time: string;
   readonly host: string;
-  /** The size of all files; null: restic does not say it (before 0.17). */
+  /** The size of all files; null with restic before 0.17. */
   readonly bytes: number | null;
 }
 
@@ -153,10 +151,10 @@ const listed = z.array(
 );
 
 /**
- * The stay (time on one machine) in which a snapshot was made, from the tag that backup.service sets. It orders snapshots of
+ * The number of the placement in which a snapshot was made, from its tag `stay-NUMBER`. It orders snapshots of
  * different machines, whose clocks may differ.
  */
-const stayIn = (tags: readonly string[] | null | undefined): number =>
+const placementIn = (tags: readonly string[] | null | undefined): number =>
   Math.max(0, ...(tags ?? []).map((tag) => Number(/^stay-(\d+)$/.exec(tag)?.[1] ?? 0)));
 
 /** Reads restic's list, and sorts it with the oldest first. @throws FlotillaError `backup-list-malformed` */
@@ -164,8 +162,8 @@ export function snapshotsIn(json: string): Snapshot[] {
   try {
     const rows = listed.nullable().parse(JSON.parse(json)) ?? [];
     return rows
-      .map((row) => ({ ...row, stay: stayIn(row.tags), at: Date.parse(row.time) }))
-      .sort((a, b) => a.stay - b.stay || a.at - b.at)
+      .map((row) => ({ ...row, placement: placementIn(row.tags), at: Date.parse(row.time) }))
+      .sort((a, b) => a.placement - b.placement || a.at - b.at)
       .map(({ short_id, time, hostname, summary }) => ({
         id: short_id,
         time: new Date(time).toISOString(),

@@ -14,25 +14,25 @@ import {
 
 /** A list of some ten thousand snapshots. */
 const OUTPUT_BYTES_MAX = 8 * 2 ** 20;
-/** How much later than the machine itself we give up, in milliseconds. */
+/** How much longer than the timeout on the machine the member waits, in milliseconds. */
 export const GRACE_MS = 10_000;
 /** A machine that writes gigabytes may answer late. */
 export const SILENCE_MS = 30_000;
 
 /**
- * Does something with a unit's backups on its machine, over its own connection, and returns the output. The gate of an
+ * Runs a backup operation on a machine, over a separate connection, and returns the output. The gate of an
  * exclusive unit still decides whether it may start, as for a timer.
  * Rejects with "backup-...", "restic-missing", "unit-not-loaded", "timeout", "output-too-long" or why there is no connection.
  */
 export const doBackup = (
   connect: ConnectOptions,
   unit: string,
-  deed: BackupOperation,
+  operation: BackupOperation,
   limitS: number,
 ): Promise<string> =>
   overSsh({ ...connect, silenceMs: SILENCE_MS }, async (connection) => {
     const limits = { limitMs: limitS * 1_000 + GRACE_MS, outputBytesMax: OUTPUT_BYTES_MAX };
-    const argv = backupCommand(unit, deed, limitS);
+    const argv = backupCommand(unit, operation, limitS);
     const { exitCode, stdout, stderr } = await runAsRoot(connection, argv, limits);
     if (exitCode === 0) return stdout;
     throw explainBackup(`${stdout}\n${stderr}`, connection.at);
@@ -270,7 +270,7 @@ export function explainBackup(output: string, at: string): FlotillaError {
 
 const LINES_MAX = 5;
 
-/** The line that explains the failure is among them, however much systemd says after it. */
+/** Always includes the line that explains the failure, however many lines of systemd follow it. */
 function lastLines(output: string, says: RegExp | undefined): string {
   const lines = output
     .split("\n")

@@ -17,23 +17,23 @@ import { archivedBy } from "../options/data.ts";
 import type { NewestData } from "../state/dataset.ts";
 
 // Each machine where a service has run may have a copy of its data. A file beside the data directory lists the numbers of the
-// stays in which the service ran with them, one a line. The highest number counts, so a late line does no harm.
-// data/restore-guard.sh describes the other lines of that file.
+// placements in which the service ran with them, one per line. The highest number counts, so a late line does no harm.
+// restore-guard.sh describes the other lines of that file.
 
-/** For a unit that saves or restores a service: the stay to record, and the newest stay that is known. */
+/** `by` is a backup or restore unit, `stay` the placement number to record, and `newest` the highest one known. */
 export interface DataMark {
   readonly by: string;
   readonly stay: number;
   readonly newest: number | undefined;
-  /** Only if this service has noted that it ran in that stay: see `startSteps`. */
+  /** Only if this service has recorded that it ran in that placement: see `startSteps`. */
   readonly ifRan?: string;
 }
 
 /** `unmarked`: there are no data, or no place for the record. The others are as in `DataOrigin`. */
 export type MarkAnswer = "kept" | "restored" | "stale" | "unmarked";
 
-/** $d: the directory; $m: the file with its stays; $s: the last stay. A mount point has no place beside it that would move along. */
-const look = shellScript("features/datasets/scripts/read-stay.sh").trimEnd();
+/** Sets $d to the directory, $m to its file of placement numbers, and $s to the highest. A mount point can have no such file. */
+const readMark = shellScript("features/datasets/scripts/read-stay.sh").trimEnd();
 
 const hasData = `(set -f; IFS=:; for p in \${BACKUP_MOUNTS:-/}; do [ -z "$(ls -A "$d$p" 2>/dev/null)" ] || exit 0; done; exit 1)`;
 /**
@@ -48,14 +48,14 @@ export const restoreProblemPath = (by: string): string => `${restoreDirectory}/$
 
 const markScript = shellScript("features/datasets/scripts/mark-data.sh", {
   RAN_PATH: ranPath("$4"),
-  LOOK: look,
+  LOOK: readMark,
   HAS_DATA: hasData,
   NOTE: note('"$2"'),
 }).trimEnd();
 
 const LIMIT_MS = 10_000;
 
-/** Records that a service runs with its data in a stay, unless the data are older than the newest known ones. */
+/** Records that a service runs with its data in a placement, unless the data are older than the newest known ones. */
 export async function markData(connection: Connection, mark: DataMark): Promise<MarkAnswer> {
   const { exitCode, stdout } = await runScript(connection, markCall(mark));
   const said = stdout.trim();
@@ -83,8 +83,8 @@ const [guardStart = "", ...guardSteps] = shellScript("features/datasets/scripts/
   .map((part) => part.replace(/^\s*(#.*\n\s*)*/gm, "").trim());
 
 /**
- * Lines for the service that restores `unit`. Before it runs, they put aside a copy that an earlier stay left; if there are no
- * data afterwards, the restore has failed. `newest` is a stay, `where` its machine, or undefined on that machine itself.
+ * Lines for the restore unit `by`. They set outdated data aside before it runs, and fail if there are no data afterwards.
+ * `newest` is a placement number; `where` names its machine, and is undefined on that machine itself.
  */
 export function restoreSteps(by: string, unit: string, newest: number, where: string | undefined): string[] {
   const failure =
@@ -99,18 +99,18 @@ export function restoreSteps(by: string, unit: string, newest: number, where: st
 }
 
 /**
- * Lines for a service with a restore unit: it notes its start, which no leader may live to see. The generation of its gate is
- * not below its stay, and below every later one. The gate itself may be closed by then.
+ * Lines for a service with a restore unit. The service records its own start, because no leader may observe it. The generation
+ * of its gate is at least its placement number, and lower than every later one. The gate itself may be closed by then.
  */
 export const startSteps: readonly string[] = [
   `ExecStartPost=-+/bin/cp ${lastGatePath("%n")} ${ranPath("%n")}`,
 ];
 
-/** Lines for the service that saves a unit: data older than the newest known ones must not become the latest snapshot. */
+/** Lines for a backup unit: data older than the newest known ones must not become the latest snapshot. */
 export const backupSteps = (newest: number, where: string): string[] => [
   command(
     "ExecStartPre",
-    `${look} [ "$s" -ge ${newest} ] || { echo "backup-stale: $d is out of date: the latest data is on ${where}" >&2; exit 1; }`,
+    `${readMark} [ "$s" -ge ${newest} ] || { echo "backup-stale: $d is out of date: the latest data is on ${where}" >&2; exit 1; }`,
   ),
 ];
 
@@ -120,8 +120,8 @@ interface DataSteps {
 }
 
 /**
- * What the cluster adds to a service that restores or saves another one, whatever its template: where the newest data are,
- * and what to do with older ones. It changes with each stay of the unit, not with its starts. What is restored notes its starts.
+ * What the cluster adds to every backup and restore unit: where the newest data are, and how to treat outdated data. The result
+ * changes with each placement of the service, but not with its restarts. The service itself gets `startSteps`.
  */
 export function dataSteps({ state, catalog }: View, name: string, on: string): DataSteps {
   const { restores, backup } = catalog.get(name)?.flotilla ?? {};
@@ -133,7 +133,7 @@ export function dataSteps({ state, catalog }: View, name: string, on: string): D
   const { stay, machine, address, copy } = newest;
   const where = `machine ${machine} (${address})`;
   const copied = copyEnvironment(copy, state.machines.get(copy?.machine ?? ""), on);
-  // A copy beside the data would be lost with them. An archive unit does not use the standby.
+  // A replica beside the data would be lost with them. An archive unit does not use the standby.
   if (restores === undefined && (copy?.machine === on || archivedBy(name) !== undefined))
     return { environment: [], steps: backupSteps(stay, where) };
   return restores === undefined
@@ -144,15 +144,13 @@ export function dataSteps({ state, catalog }: View, name: string, on: string): D
       };
 }
 
-/** Where the copies of a unit's data are, for what writes and reads them on the machine `on`: there, or reached by ssh. */
+/** Tells a unit on the machine `on` how to reach the standby: locally, or over SSH. */
 function copyEnvironment(copy: NewestData["copy"], host: MachineRecord | undefined, on: string): string[] {
   if (!copy || !host) return [];
   const { user, address, port, hostKey } = host;
-  const far = [`BACKUP_HOST=-p ${port} ${user}@${address}`, `BACKUP_HOST_KEY=${hostKey}`];
-  return [`BACKUP_COPY=${copy.number}`, ...(host.id === on ? [] : far)];
+  const remote = [`BACKUP_HOST=-p ${port} ${user}@${address}`, `BACKUP_HOST_KEY=${hostKey}`];
+  return [`BACKUP_COPY=${copy.number}`, ...(host.id === on ? [] : remote)];
 }
-
-// Records what happened on a machine while the leader had no connection to it.
 
 /** Looks for backups that ended while the leader had no connection. Signals report all later ones. */
 export async function noteMissedRuns(
@@ -160,10 +158,10 @@ export async function noteMissedRuns(
   link: MachineLink,
   observedUnits: ObservedUnits,
 ): Promise<void> {
-  const savers = [...observedUnits.units()].filter(
+  const backupUnits = [...observedUnits.units()].filter(
     (unit) => view.catalog.get(unit)?.flotilla.backup !== undefined,
   );
-  for (const unit of savers) {
+  for (const unit of backupUnits) {
     try {
       const run = await link.lastRun(unit);
       const { state } = observedUnits.of(unit);
@@ -177,9 +175,8 @@ export async function noteMissedRuns(
 }
 
 /**
- * Call it before a unit leaves its machine. A unit with data may have run there while the leader had no connection. Then its
- * newest data are there, and have to be saved or kept. Only the unit that restores them knows where, and it may be the first to
- * leave.
+ * Call it before a unit leaves its machine. The service may have run there while the leader had no connection, in which case its
+ * newest data are there. Only its restore unit knows the directory, and that unit may be the first to leave.
  */
 export async function noteLastPlacement(
   { view, propose }: Pick<LeaderContext, "view" | "propose">,
@@ -207,31 +204,37 @@ export async function noteLastPlacement(
   const origin = await link.markData({ by, stay, newest, ...(isSeen || isHome ? {} : { ifRan: unit }) });
   if (origin === "unmarked") return;
   const { machine } = placement;
-  await propose({ kind: "newest-data", unit, machine, stay, origin, isMarked: true, ...leftBy(view, unit) });
+  await propose({
+    kind: "newest-data",
+    unit,
+    machine,
+    stay,
+    origin,
+    isMarked: true,
+    ...leftDirectoriesOf(view, unit),
+  });
 }
 
-export function leftBy({ state, catalog }: View, unit: string): { left?: string[] } {
+export function leftDirectoriesOf({ state, catalog }: View, unit: string): { left?: string[] } {
   const left = lostStateOf(catalog, unit).map(describeDirectory);
   return supports(state, "left-directories") && left.length > 0 ? { left } : {};
 }
 
-interface Data {
+interface DataOwner {
   readonly unit: string;
-  /**
-   * The unit that restores or saves it, and so knows its directory; undefined: there is none, and the data stay where they are.
-   */
+  /** Its restore or backup unit, which knows the directory; undefined if it has neither. */
   readonly by: string | undefined;
 }
 
-/** The unit whose data change with `name`: that unit itself, or the one that it saves or restores. */
-export function dataOf({ catalog }: View, name: string): Data | undefined {
+/** The service whose data `name` concerns: that unit itself, or the one that it saves or restores. */
+export function dataOf({ catalog }: View, name: string): DataOwner | undefined {
   if (archivedBy(name) !== undefined) return undefined;
   const { restores, backup } = catalog.get(name)?.flotilla ?? {};
   const unit = restores ?? backup?.of;
   // Instances of a saved template have the same data, and keep each other up to date.
   if (unit !== undefined) return parseUnitName(unit).isTemplate ? undefined : { unit, by: name };
-  const restorer = requiredRestoreUnitOf(catalog, name);
-  if (restorer !== undefined) return { unit: name, by: restorer };
+  const restoreUnit = requiredRestoreUnitOf(catalog, name);
+  if (restoreUnit !== undefined) return { unit: name, by: restoreUnit };
   if (catalog.get(name)?.volume?.access === "local") return { unit: name, by: undefined };
   if (catalog.get(name)?.flotilla.primary || lostStateOf(catalog, name).length === 0) return undefined;
   return { unit: name, by: specOf(catalog, name).backupUnit };

@@ -35,10 +35,10 @@ export function derivedUnitsFor(
   const head = `# Derived by Flotilla from Data= of ${name}: change that unit.\n`;
   const unit = (part: string, text: string, files: readonly GivenFile[] = []): Unit =>
     parseUnitWith(part, head + text, files);
-  const restorer = data.archiveMs === undefined ? method : withArchive(data, method, store);
+  const restoreUnit = data.archiveMs === undefined ? method : withArchive(data, method, store);
   const stored = { ...data, ...paths };
   const units = [
-    unit(names.restore, restoreText(name, stored, restorer), restorer.files),
+    unit(names.restore, restoreText(name, stored, restoreUnit), restoreUnit.files),
     unit(names.backup, backupText(name, name, stored, data.intervalMs, method), method.files),
     // The first run comes at once, because a failover needs a snapshot.
     unit(names.timer, timerText(name, 3, data.intervalMs)),

@@ -1,7 +1,7 @@
 import type { BindOperation, SharedLimits } from "../../../core/machine/link.ts";
 import type { ScriptHooks } from "../../../core/reconcile/hooks.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
-import { finalBackupUnitsOf, isBackupLeaving, lastBackupBy } from "../decisions/final-backup.ts";
+import { finalBackupBy, finalBackupUnitsOf, isBackupLeaving } from "../decisions/final-backup.ts";
 import { withReplicationKey } from "../decisions/replication.ts";
 import { isDerived } from "../options/data.ts";
 import { dataSteps, markData, noteLastPlacement, noteMissedRuns, restoreProblemPath } from "./data-marks.ts";
@@ -35,7 +35,7 @@ export const hooks: ScriptHooks = {
   extendUnit: (view, given, machine) => {
     const record = withReplicationKey(view, given);
     const { environment, steps } = dataSteps(view, given.name, machine);
-    const isFinal = lastBackupBy(view, given.name, machine)?.isDue === true;
+    const isFinal = finalBackupBy(view, given.name, machine)?.isDue === true;
     return {
       record,
       steps,
@@ -50,7 +50,7 @@ export const hooks: ScriptHooks = {
   prerequisites: ({ catalog }, required) =>
     required.filter(isDerived).flatMap((part) => [...catalog.triggered(part)]),
   servedUnit: ({ catalog }, unit) => catalog.get(unit)?.flotilla.backup?.of,
-  finalRuns: { pending: lastBackupBy, after: finalBackupUnitsOf, keepsFiles: isBackupLeaving },
+  finalRuns: { pending: finalBackupBy, after: finalBackupUnitsOf, keepsFiles: isBackupLeaving },
   beforeRemovalStep: ({ context, link, observedUnits }, unit) =>
     noteLastPlacement(context, link, observedUnits, unit),
   failureFile: ({ catalog }, unit) =>

@@ -19,7 +19,7 @@ import { btrfsScript } from "./program.ts";
 export interface DataDirectory {
   readonly kind: "data" | "set-aside" | "snapshots";
   readonly path: string;
-  /** The last placement in which the service used it; 0 if none is recorded. */
+  /** The number of the last placement in which the service used it; 0 if none is recorded. */
   readonly stay: number;
   /** Null if measuring took too long. */
   readonly bytes: number | null;
@@ -73,7 +73,7 @@ export async function deleteSuperseded(
   await run(connection, ["superseded", directory, String(stay)], DELETE_MS_MAX);
 }
 
-export interface PoolSpace {
+interface PoolSpace {
   readonly sizeBytes: number;
   readonly freeBytes: number;
   readonly metadataUsedBytes: number;
@@ -171,7 +171,7 @@ export function watchPool(
 }
 
 /** In /run, so that after a reboot no key works until a leader has granted it again. */
-const directory = `${runDirectory}/replication`;
+const accessDirectory = `${runDirectory}/replication`;
 
 /** Unit names may contain backslashes, which authorized_keys and the login shell would each interpret. */
 const idOf = ({ unit }: Grant): string => createHash("sha256").update(unit).digest("hex").slice(0, 32);
@@ -179,12 +179,12 @@ const idOf = ({ unit }: Grant): string => createHash("sha256").update(unit).dige
 /** The files that the forced command of these grants needs. */
 export const accessFiles = (grants: readonly Grant[]): MachineFile[] => [
   {
-    path: `${directory}/replica-access.sh`,
+    path: `${accessDirectory}/replica-access.sh`,
     text: shellScript("features/replica-sets/scripts/replica-access.sh"),
   },
-  { path: `${directory}/btrfs-copy.sh`, text: btrfsScript() },
+  { path: `${accessDirectory}/btrfs-copy.sh`, text: btrfsScript() },
   ...grants.map((grant) => ({
-    path: `${directory}/${idOf(grant)}.grant`,
+    path: `${accessDirectory}/${idOf(grant)}.grant`,
     text: `${grant.paths.directory}\n${grant.paths.repository ?? ""}\n`,
   })),
 ];
@@ -192,9 +192,11 @@ export const accessFiles = (grants: readonly Grant[]): MachineFile[] => [
 /** Authorizes the keys of these grants, and revokes all other replication keys. */
 export async function authorizeReplication(connection: Connection, grants: readonly Grant[]): Promise<void> {
   const lines = grants.flatMap((grant) => {
-    const command = asRoot(connection.user, ["bash", `${directory}/replica-access.sh`, idOf(grant)]).join(
-      " ",
-    );
+    const command = asRoot(connection.user, [
+      "bash",
+      `${accessDirectory}/replica-access.sh`,
+      idOf(grant),
+    ]).join(" ");
     return grant.keys.map(
       (key) => `restrict,command="${command} \\"$SSH_ORIGINAL_COMMAND\\"" ${key} flotilla-replication`,
     );

@@ -6,36 +6,36 @@ import { noteRecoveryPoint } from "./dataset.ts";
 
 declare module "../../../core/cluster/state.ts" {
   interface ClusterState {
-    /** When each unit was last saved. */
+    /** The record of the backups of each service. */
     readonly backups: Map<string, Backup>;
   }
 }
 
-/** When a unit was last saved. Each unit has one record, however often it is saved. */
+/** The state of the backups of a service. */
 export interface Backup {
-  /** The unit that saves it. */
+  /** The backup unit. */
   readonly by: string;
-  /** When the last good run began: everything older is saved. Milliseconds since the epoch; null: no good run yet. */
+  /** When the last successful run began, in ms since the epoch; null if there is none. All earlier writes are saved. */
   readonly at: number | null;
   /** The machine of that run. */
   readonly machine: string | null;
-  /** An event has reported that the last good run is too old. */
+  /** An event has reported that the backup is overdue. */
   readonly isLate: boolean;
-  /** When the first failed run since the last good one began; absent: none has failed. */
+  /** When the first failed run since the last successful one began; absent: none has failed. */
   readonly failingSince?: number;
-  /** The generation of `by` whose run saved the unit after its stop; absent: no such run. */
+  /** The generation of `by` in which it made a final backup; absent if it has made none. */
   readonly last?: number;
-  /** Absent: no snapshot of it was verified yet. */
+  /** Absent if no snapshot has been verified yet. */
   readonly verification?: Verification;
 }
 
-/** What the last restore of a snapshot into a scratch directory has shown. */
+/** The result of the last test restore into a scratch directory. */
 interface Verification {
   /** When it ended. Milliseconds since the epoch. */
   readonly at: number;
-  /** What was wrong; null: nothing. */
+  /** Null if it succeeded. */
   readonly problem: string | null;
-  /** The last snapshot that was good, and when that was seen; null: none yet. */
+  /** The last snapshot that passed, and when; null if none has. */
   readonly good: { readonly snapshot: string; readonly at: number } | null;
 }
 
@@ -45,7 +45,7 @@ export interface BackupSucceeded {
   readonly machine: string;
   /** When that run began, in milliseconds since the epoch. */
   readonly startedAt: number;
-  /** The generation of `by`, if the run began after the unit was stopped to leave the machine. */
+  /** The generation of `by`, if the run was a final backup. */
   readonly last?: number;
 }
 
@@ -56,12 +56,12 @@ export const backupCommands = {
   verified: decision(noteVerified, { format: 6 }),
 };
 
-/** Runs end every few seconds. Only the first good one after a late backup makes an event. */
+/** Runs may end every few seconds, so only the first success after a failure or an overdue backup records an event. */
 function noteSaved(ctx: ApplyContext, command: BackupSucceeded): Answer {
   const { unit, by, machine, startedAt, last } = command;
   if (!ctx.state.units.has(by)) return refused("stale-decision", `${by} no longer exists`);
   const before = ctx.state.backups.get(unit);
-  // What ran before the machine for its copies was chosen went to another one.
+  // A run that began before the standby was chosen replicated to another machine.
   const chosenAt = ctx.state.newestData.get(unit)?.copy?.since;
   const isOld = [before?.at, chosenAt].some((at) => at != null && at >= startedAt);
   if (last === undefined && isOld) return done();
@@ -98,7 +98,6 @@ interface BackupLate {
   readonly maxAgeMs: number;
 }
 
-/** The last good run is too old. */
 function noteLate(ctx: ApplyContext, command: BackupLate): Answer {
   const { unit, by, lastAt, maxAgeMs } = command;
   if (!ctx.state.units.has(by)) return refused("stale-decision", `${by} no longer exists`);
@@ -115,12 +114,12 @@ interface BackupVerified {
   readonly unit: string;
   readonly by: string;
   readonly machine: string;
-  /** The snapshot that is good; null: see `problem`. */
+  /** The snapshot that passed; null if there is a `problem`. */
   readonly snapshot: string | null;
   readonly problem: string | null;
 }
 
-/** Only the first failure makes an event, and the first success after it. */
+/** Only the first failure and the first success after it record an event. */
 function noteVerified(ctx: ApplyContext, command: BackupVerified): Answer {
   const { unit, by, machine, snapshot, problem } = command;
   const { state, at } = ctx;
@@ -148,7 +147,7 @@ function touch({ state, changes }: ApplyContext, unit: string): void {
   for (const name of state.units.keys()) if (parseUnitName(name).template === unit) changes.units.add(name);
 }
 
-/** Removes what is known of a destroyed unit's backups, and of those that it made. */
+/** Removes the records in which a destroyed unit is the service or the backup unit. */
 export function forgetBackups({ backups }: ClusterState, unit: string): void {
   for (const [saved, { by }] of backups) if (saved === unit || by === unit) backups.delete(saved);
 }

@@ -8,40 +8,43 @@ import type { KeyPair } from "../../../core/machine/ssh/keys.ts";
 import { forgetReplicaSet } from "../../replica-sets/state/replica-sets.ts";
 import type { BackupSucceeded } from "./backups.ts";
 
+// A dataset is the data of one service. Its record is the service's entry in `newestData`, which outlives the service
+// from format 7 on. This file holds the changes to that record; ../decisions/ holds the rules that read it.
+
 declare module "../../../core/cluster/state.ts" {
   interface ClusterState {
-    /** The dataset of each service: where its newest data are. See datasets.ts. */
+    /** The dataset of each service: where its newest data are. */
     readonly newestData: Map<string, NewestData>;
   }
 }
 
 declare module "../../../core/cluster/placement-history.ts" {
   interface HistoryEntry {
-    /** It began with a snapshot that lacks the writes of so long before; absent: it did not. */
+    /** If the placement began with a snapshot: the period of writes that the snapshot lacks. */
     readonly missingMs?: number;
   }
 }
 
-/** Where a unit's newest data are: on the machine of the last stay in which it ran with them. */
+/** The record of a dataset. The newest data are on the machine of the last placement in which the service ran with them. */
 export interface NewestData extends DatasetFields {
-  /** The number of that stay: see `placementNumberOf`. */
+  /** The number of that placement: see `placementNumberOf`. `stay` is the stored name of a placement number throughout. */
   readonly stay: number;
   readonly machine: string;
-  /** The machine's address at that time. The machine may be removed since. */
+  /** The machine's address at that time. The machine may have been removed since. */
   readonly address: string;
-  /** The machine has recorded the stay beside the data. Data with an older record, or none, are older. */
+  /** The machine has recorded that number beside the data. Data with a lower number, or none, are outdated. */
   readonly isMarked: boolean;
-  /** A later stay in which the unit runs with older data; null: none. */
+  /** The number of a later placement in which the service runs with outdated data, or null. */
   readonly staleStay: number | null;
-  /** The machine on whose disk copies of them are kept; absent: none was chosen, or they go to a store. */
-  readonly copy?: CopyPlace;
+  /** The standby; absent if none has been chosen, or if the service has only a repository. */
+  readonly copy?: Standby;
 }
 
-export interface CopyPlace {
+export interface Standby {
   readonly machine: string;
   /**
-   * Each choice has its own number, and what is copied after it has that number too. So what an earlier choice left on the
-   * same machine is never taken for the latest copy.
+   * Each choice of a standby has its own number, which its snapshots carry. A replica from an earlier choice of the same machine
+   * is therefore never taken for the current one.
    */
   readonly number: number;
   /** When it was chosen, in milliseconds since the epoch. */
@@ -49,7 +52,7 @@ export interface CopyPlace {
 }
 
 /**
- * Which data a unit found in a new stay. `kept`: the newest · `restored`: the latest snapshot · `stale`: older ones ·
+ * The data that a service found in a new placement. `kept`: the newest · `restored`: the latest snapshot · `stale`: older ones ·
  * `left`: none, because its state stayed on another machine. An event `data-stale` or `data-left` reports each start
  * without the newest data.
  */
@@ -60,18 +63,18 @@ interface NewestDataFound {
   readonly machine: string;
   readonly stay: number;
   readonly origin: DataOrigin;
-  /** Whether the machine has recorded that stay beside the data. */
+  /** Whether the machine has recorded the placement number beside the data. */
   readonly isMarked: boolean;
-  /** Format 11: the directories that do not follow the unit to another machine, as people read them. */
+  /** Format 11: the directories that do not follow the unit to another machine, in the form shown to users. */
   readonly left?: readonly string[];
 }
 
 export const newestDataCommands = {
   "newest-data": decision(noteData, { format: 4 }),
-  "copy-place": decision(noteCopyPlace, { format: 6 }),
+  "copy-place": decision(noteStandby, { format: 6 }),
 };
 
-/** A unit with data runs in a new stay. */
+/** Records that a service with data runs in a new placement. */
 function noteData(ctx: ApplyContext, command: NewestDataFound): Answer {
   const { unit, machine, stay, origin, isMarked, left } = command;
   const { newestData, machines, placements } = ctx.state;
@@ -83,7 +86,7 @@ function noteData(ctx: ApplyContext, command: NewestDataFound): Answer {
   if (isKnown || (origin === "stale" && before?.staleStay === stay)) return done();
   const isStale = before !== undefined && origin === "stale";
   const address = machines.get(machine)?.address ?? "";
-  // A copy on the machine of the data themselves would be lost with them.
+  // A replica on the same machine as the data would be lost with them.
   const copy = before?.copy && before.copy.machine !== machine ? { copy: before.copy } : {};
   const dataset = supports(ctx.state, "datasets") ? before : undefined;
   const fields = dataset && carryOver(dataset, command, placement.since);
@@ -130,14 +133,15 @@ function carryOver(before: NewestData, command: NewestDataFound, since: number):
 /** Records in the placement history which writes a restored snapshot lacks, and returns their duration; null if it is unknown. */
 function noteLoss({ state }: ApplyContext, { unit }: Placement, before: NewestData): number | null {
   const missingMs = unsavedMs(before, departureOf(state, unit, before));
-  const stays = state.stays.get(unit) ?? [];
-  const present = stays.at(-1);
-  if (present && Number.isFinite(missingMs)) state.stays.set(unit, stays.with(-1, { ...present, missingMs }));
+  const history = state.stays.get(unit) ?? [];
+  const present = history.at(-1);
+  if (present && Number.isFinite(missingMs))
+    state.stays.set(unit, history.with(-1, { ...present, missingMs }));
   return Number.isFinite(missingMs) ? missingMs : null;
 }
 
-/** From now on, only what is copied to this machine counts as a copy of the unit's newest data. */
-function noteCopyPlace(ctx: ApplyContext, command: { unit: string; stay: number; machine: string }): Answer {
+/** Makes `machine` the standby. Earlier replicas no longer count. */
+function noteStandby(ctx: ApplyContext, command: { unit: string; stay: number; machine: string }): Answer {
   const { unit, stay, machine } = command;
   const { newestData, machines, backups } = ctx.state;
   const newest = newestData.get(unit);
@@ -155,29 +159,26 @@ function noteCopyPlace(ctx: ApplyContext, command: { unit: string; stay: number;
   return done();
 }
 
-/** A machine that is lost gets no copies: what it has grows old until it is back, or another machine is chosen. */
-export function tellOfCopies({ state, tell }: ApplyContext, machine: string): void {
+/** Replication to a lost standby is interrupted until it returns or another machine is chosen. */
+export function reportLostStandby({ state, tell }: ApplyContext, machine: string): void {
   for (const [unit, { copy }] of state.newestData)
     if (copy?.machine === machine) tell({ kind: "copy-away", unit, machine });
 }
 
-/** Before format 7: the snapshot lacks what was written since it began, until the unit was last seen running. */
+/** Before format 7: the snapshot lacks the writes between its start and the last time the service was seen running. */
 function noteMissing({ state }: ApplyContext, { unit, since }: Placement): number | null {
   const savedAt = state.backups.get(unit)?.at ?? null;
-  const stays = state.stays.get(unit) ?? [];
-  const [before, present] = stays.slice(-2);
+  const history = state.stays.get(unit) ?? [];
+  const [before, present] = history.slice(-2);
   const seenUntil = before?.left?.awayFrom ?? before?.left?.at;
   if (savedAt === null || savedAt > since || seenUntil === undefined || !present) return null;
   const missingMs = Math.max(0, seenUntil - savedAt);
-  state.stays.set(unit, [...stays.slice(0, -1), { ...present, missingMs }]);
+  state.stays.set(unit, [...history.slice(0, -1), { ...present, missingMs }]);
   return missingMs;
 }
 
-// A dataset is the data of one service. Its record is the service's entry in `newestData`, which outlives the service
-// from format 7 on. This file holds the changes to that record; ../decisions/ holds the rules that read it.
-
 /** Fields of format 7. All are optional, so records of earlier formats need no conversion. Times are in ms since the epoch. */
-export interface DatasetFields {
+interface DatasetFields {
   readonly paths?: DatasetPaths | undefined;
   /** When the current placement began, if it began with a snapshot. Earlier writes are in that snapshot. */
   readonly restoredAt?: number | undefined;
@@ -215,7 +216,7 @@ export interface DatasetPaths {
 }
 
 /** How the service left the machine that has its newest data. */
-export interface Departure {
+interface Departure {
   /** The service may have written until this time. */
   readonly at: number;
   /** When the last successful backup began; null if none is known. */
@@ -235,7 +236,7 @@ export interface Superseded {
 
 /** The last usable replica. The fault may be on the sending side, and then no new standby ever gets a replica. */
 interface Fallback {
-  readonly copy: CopyPlace;
+  readonly copy: Standby;
   readonly savedAt: number | null;
   /** The standbys to which replication has failed. */
   readonly tried: readonly string[];

@@ -12,6 +12,7 @@ declare module "../../../core/cluster/events.ts" {
   interface EventFields extends DatasetEvents {}
 }
 
+/** The kinds are stored and sent as they are: `copy` means the standby, and `proven` means verified. */
 interface DatasetEvents {
   "backup-good": UnitOnMachine & { by: string };
   "backup-failed": OfUnit & { by: string; standby: string | null };

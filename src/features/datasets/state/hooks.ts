@@ -7,7 +7,7 @@ import {
   grantConsent,
   newestDataCommands,
   noteDeparture,
-  tellOfCopies,
+  reportLostStandby,
   withdrawConsent,
 } from "./dataset.ts";
 import { datasetWording } from "./events.ts";
@@ -50,5 +50,5 @@ export const hooks: StateHooks = {
   released: noteDeparture,
   moving: (ctx, { lossy }) => grantConsent(ctx, lossy),
   moveCancelled: withdrawConsent,
-  machineLost: tellOfCopies,
+  machineLost: reportLostStandby,
 };

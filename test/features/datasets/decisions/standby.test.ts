@@ -7,7 +7,7 @@ import { wantedOn } from "../../../../src/core/reconcile/wanted.ts";
 import { schedule } from "../../../../src/core/schedule/schedule.ts";
 import { createView } from "../../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
-import { chooseCopyPlace } from "../../../../src/features/datasets/decisions/replication.ts";
+import { chooseStandby } from "../../../../src/features/datasets/decisions/replication.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
 
 const [unit, by, restore] = ["app.service", "save.service", "restore.service"];
@@ -32,7 +32,7 @@ function scene() {
   });
   const view = () => createView(state, parseUnit);
   const choose = (at = 0) => {
-    const choice = chooseCopyPlace(view(), unit);
+    const choice = chooseStandby(view(), unit);
     if (choice) assert.ok(cluster.do(choice, undefined, at).ok);
     return choice?.machine;
   };
