@@ -91,6 +91,9 @@ interface Stuck {
   readonly untilMs: number;
 }
 
+const isMovable = (view: View, unit: string): boolean =>
+  view.state.units.has(unit) && assignedInGroup(view.catalog, unit).length === 0;
+
 function createDrains(context: Leader): Drains {
   const { view, clock, propose, log, plannedMoves, watchers } = context;
   const term = new AbortController();
@@ -100,12 +103,10 @@ function createDrains(context: Leader): Drains {
   const slow = new Map<string, string>();
 
   const isStuck = (unit: string) => (stuck.get(unit)?.untilMs ?? 0) > clock.now();
-  const isMovable = (unit: string) =>
-    view.state.units.has(unit) && assignedInGroup(view.catalog, unit).length === 0;
   const next = (): Departing | undefined => {
     for (const machine of view.state.machines.values())
       for (const unit of isEmptied(view.state, machine) ? [...view.placedOn(machine.id)].sort() : [])
-        if (!isStuck(unit) && movingTo(view, unit) === undefined && isMovable(unit))
+        if (!isStuck(unit) && movingTo(view, unit) === undefined && isMovable(view, unit))
           return { unit, machine: machine.id };
     return undefined;
   };

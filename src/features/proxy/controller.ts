@@ -57,6 +57,15 @@ const factsOf = ({ view, controllers, healthChecks, rollouts, startOrder }: Lead
   isHeldBack: startOrder.isHeldBack,
 });
 
+/** The keys of the queue, `UNIT MACHINE`, for each machine that may run one of the proxies. */
+const keysOf = ({ view, controllers }: Leader, proxies: Iterable<string>): string[] =>
+  [...proxies].flatMap((unit) => {
+    const machines = view.catalog.globals.has(unit)
+      ? [...controllers.keys()]
+      : [view.homeOf(unit) ?? []].flat();
+    return machines.map((machine) => `${unit} ${machine}`);
+  });
+
 function createUpstreams(leader: Leader): Upstreams {
   const { view, controllers, clock, startOrder, watchers } = leader;
   const facts = factsOf(leader);
@@ -80,13 +89,7 @@ function createUpstreams(leader: Leader): Upstreams {
     [...proxies].some((proxy) =>
       view.catalog.get(proxy)?.flotilla.upstreams.some((one) => isUpstreamOf(one, unit)),
     );
-  const keys = (): string[] =>
-    [...proxies].flatMap((unit) => {
-      const machines = view.catalog.globals.has(unit)
-        ? [...controllers.keys()]
-        : [view.homeOf(unit) ?? []].flat();
-      return machines.map((machine) => `${unit} ${machine}`);
-    });
+  const keys = (): string[] => keysOf(leader, proxies);
   /** The update that a proxy lacks on a machine. */
   const updateOf = (key: string) => {
     const [unit = "", machine = ""] = key.split(" ");
