@@ -19,6 +19,7 @@ docs:
 check:
     npx biome check .
     npx tsc --noEmit
+    npx tsc --noEmit -p src/core
     npx tsc --noEmit -p src/page
 
 # Run the checks and the tests that need no root, or the test files that match a FILTER

@@ -1,52 +1,96 @@
 import { readdirSync, readFileSync } from "node:fs";
-import { dirname, join, normalize, relative } from "node:path";
+import { dirname, join, relative } from "node:path";
 import { transform } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { features } from "../src/features/list.ts";
 
 // The house rules that no linter knows: which way imports run, and what may have effects.
 
 const src = new URL("../src/", import.meta.url).pathname;
 const files = readdirSync(src, { recursive: true, encoding: "utf8" }).filter((file) => file.endsWith(".ts"));
 
+const resolved = (file: string, path: string): string => relative(src, join(src, dirname(file), path));
+
+/** Every file that a file names, for types or values, at once or on demand. */
 function importsOf(file: string): string[] {
   const text = readFileSync(join(src, file), "utf8");
-  return [...text.matchAll(/(?:from|import)\s*\(?\s*"(\.[^"]+)"/g)].map((match) =>
-    relative(src, normalize(join(src, dirname(file), match[1] ?? ""))),
+  return [...text.matchAll(/(?:from|import|declare module)\s*\(?\s*"(\.[^"]+)"/g)].map(([, path = ""]) =>
+    resolved(file, path),
   );
 }
 
-test("the client knows of the API only its contract", () => {
-  const isClient = (file: string): boolean => /^(api\/client|bootstrap|cli)\//.test(file);
-  const wrong = files.flatMap((file) =>
-    importsOf(file)
-      .filter((target) => isClient(file) && /^api\/(?!contract\/|client\/)/.test(target))
+/** The files that are loaded with a file; types are gone by then. */
+function valuesOf(file: string): string[] {
+  const text = readFileSync(join(src, file), "utf8").replace(/import type [^;]*;/g, "");
+  return [...text.matchAll(/^import\s[^"]*"(\.[^"]+)"/gm)].map(([, path = ""]) => resolved(file, path));
+}
+
+/** The imports for which `isWrong` holds, as sentences. */
+const wrongImports = (
+  targetsOf: typeof importsOf,
+  isWrong: (file: string, target: string) => boolean,
+): string[] =>
+  files.flatMap((file) =>
+    targetsOf(file)
+      .filter((target) => isWrong(file, target))
       .map((target) => `${file} imports ${target}`),
   );
-  assert.equal(wrong, []);
+
+test("the core imports no feature, and the utilities import nothing else", () => {
+  const isWrong = (file: string, target: string): boolean =>
+    file.startsWith("core/")
+      ? !/^(core|util)\//.test(target)
+      : file.startsWith("util/") && !target.startsWith("util/");
+  assert.equal(wrongImports(importsOf, isWrong), []);
 });
 
-test("no circle of imports is left, but of types", () => {
-  /** What a file imports to run; types are gone by then. */
-  const valuesOf = (file: string): string[] => {
-    const text = readFileSync(join(src, file), "utf8").replace(/import type [^;]*;/g, "");
-    const imports = [...text.matchAll(/import\s+(?:\{([^}]*)\}|[^"]*?)\s*from\s+"(\.[^"]+)"/g)];
-    const isNeeded = (names = "x") => names.split(",").some((name) => name.trim() && !/^\s*type /.test(name));
-    return imports
-      .filter(([, names]) => isNeeded(names))
-      .map(([, , from = ""]) => relative(src, normalize(join(src, dirname(file), from))));
-  };
+/** A role imports values only from the roles before it, in any feature. */
+const roles = ["options", "state", "decisions", "scripts", "controller", "requests", "routes", "commands"];
+const roleOf = (file: string): string => /^features\/[^/]+\/([a-z]+)/.exec(file)?.[1] ?? "";
+
+test("every feature is listed, and has the same file names", () => {
+  const names = readdirSync(join(src, "features")).filter((name) => name !== "list.ts");
+  assert.equal(features.map(({ name }) => name).sort(), [...names, "compat"].sort());
+  const others = names.flatMap((name) =>
+    readdirSync(join(src, "features", name))
+      .filter((entry) => entry !== "feature.ts" && !roles.includes(entry.replace(/\.ts$/, "")))
+      .map((entry) => `${name}/${entry}`),
+  );
+  assert.equal(others, []);
+});
+
+test("the roles of features import one way", () => {
+  const rankOf = (file: string): number => roles.indexOf(roleOf(file));
+  assert.equal(
+    wrongImports(valuesOf, (file, target) => rankOf(file) >= 0 && rankOf(target) > rankOf(file)),
+    [],
+  );
+});
+
+test("the client loads no code of the API's server", () => {
+  const isClient = (file: string): boolean =>
+    /^(api\/client|bootstrap|cli|compat\/commands)[/.]/.test(file) || roleOf(file) === "commands";
+  const isServer = (file: string): boolean =>
+    /^api\/(?!contract\/|client\/)/.test(file) || roleOf(file) === "controller";
+  assert.equal(
+    wrongImports(valuesOf, (file, target) => isClient(file) && isServer(target)),
+    [],
+  );
+});
+
+test("no cycle of imports exists, except of types", () => {
   const graph = new Map(files.map((file) => [file, valuesOf(file)]));
   const done = new Set<string>();
-  const circles: string[] = [];
+  const cycles: string[] = [];
   const visit = (file: string, path: readonly string[]): void => {
-    if (path.includes(file)) circles.push([...path.slice(path.indexOf(file)), file].join(" > "));
+    if (path.includes(file)) cycles.push([...path.slice(path.indexOf(file)), file].join(" > "));
     if (done.has(file) || path.includes(file)) return;
     for (const target of graph.get(file) ?? []) visit(target, [...path, file]);
     done.add(file);
   };
   for (const file of files) visit(file, []);
-  assert.equal(circles, []);
+  assert.equal(cycles, []);
 });
 
 test("what decides reads no clock, no disk and no network", () => {

@@ -92,6 +92,8 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
         jobs: [
           tool("lint", "node_modules/.bin/biome", "check", "."),
           tool("types", "node_modules/.bin/tsc", "--noEmit"),
+          // Features add fields to the core's types. Without them, any use of such a field in the core is an error.
+          tool("types of the core alone", "node_modules/.bin/tsc", "--noEmit", "-p", "src/core"),
           tool("types of the web UI", "node_modules/.bin/tsc", "--noEmit", "-p", "src/page"),
           ...filesOf.plain.map((file) => fileJob(file, !uncompiledFiles.includes(file))),
         ],
