@@ -13,7 +13,7 @@ import { connectMachine } from "../core/machine/link.ts";
 import { createBudget } from "../core/machine/ssh/budget.ts";
 import { keepLogins } from "../core/machine/ssh/logins.ts";
 import type { Consensus } from "../core/raft/consensus.ts";
-import { createArtifactStores } from "../features/artifacts/controller.ts";
+import { createArtifactStores } from "../features/artifacts/controller/connections.ts";
 import { createNames, keepDns, nameServiceOf } from "../features/dns/controller.ts";
 import { sleep, systemClock } from "../util/clock.ts";
 import { describeError, FlotillaError } from "../util/error.ts";

@@ -4,8 +4,8 @@ import type { Feature } from "../../core/feature.ts";
 export const artifacts: Feature = {
   name: "artifacts",
   requests: () => import("./requests.ts"),
-  scripts: () => import("./scripts.ts"),
-  controller: () => import("./controller.ts"),
+  scripts: () => import("./scripts/hooks.ts"),
+  controller: () => import("./controller/hooks.ts"),
   options: () => import("./options.ts"),
   routes: () => import("./routes.ts"),
 };

@@ -6,19 +6,15 @@ import { limitConcurrency } from "../../util/concurrency.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import {
   type ArtifactUse,
-  cannotRun,
   decideDelivery,
-  expectUsable,
-  interpretersOf,
   isEligible,
-  maySetPath,
   mustStore,
   sourceOf,
-  usedPathsOf,
   useOf,
-} from "./decisions.ts";
+} from "./decisions/delivery.ts";
+import { cannotRun, expectUsable, interpretersOf, maySetPath, usedPathsOf } from "./decisions/faults.ts";
 import { checksumFile, mentionsArtifact } from "./options.ts";
-import type { ArtifactStore } from "./scripts.ts";
+import type { ArtifactStore } from "./scripts/store.ts";
 
 /** Each login costs the leader processor time. */
 const MACHINES_AT_ONCE = 4;

@@ -7,9 +7,9 @@ import { machineRefOf } from "../../api/routes/leading.ts";
 import { Reply, route } from "../../api/server/route.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { sourceOf } from "./decisions.ts";
+import { sourceOf } from "./decisions/delivery.ts";
 import { deliverArtifacts, refusalOf } from "./requests.ts";
-import { PIECE_BYTES } from "./scripts.ts";
+import { PIECE_BYTES } from "./scripts/store.ts";
 
 const deliveryRequest = z.strictObject({ units: submitRequest.shape.units });
 const deliveryAnswer = z.strictObject({

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { createArtifacts } from "../../../src/features/artifacts/controller.ts";
+import { createArtifacts } from "../../../src/features/artifacts/controller/hooks.ts";
 import { leading } from "../../core/leader/leading.ts";
 
 test("a listing that began before an upload ended does not ask for the file again", async () => {

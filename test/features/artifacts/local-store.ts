@@ -1,7 +1,7 @@
 import "../../features.ts";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { openArtifactStore } from "../../../src/features/artifacts/scripts.ts";
+import { openArtifactStore } from "../../../src/features/artifacts/scripts/store.ts";
 
 /** The artifact store of a machine, in a directory of this host. */
 export const localStore = (directory: string) =>

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { PIECE_BYTES } from "../../../src/features/artifacts/scripts.ts";
+import { PIECE_BYTES } from "../../../src/features/artifacts/scripts/store.ts";
 import { localStore } from "./local-store.ts";
 
 const test = suite("artifact store");

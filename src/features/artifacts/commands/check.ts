@@ -9,7 +9,7 @@ import type { ReadEntry } from "tar/read-entry";
 import type { Candidate } from "../../../cli/units/resolve.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { expectUsable, type Found, usedPathsOf } from "../decisions.ts";
+import { expectUsable, type Found, usedPathsOf } from "../decisions/faults.ts";
 import { type Artifact, artifactOf } from "../options.ts";
 import { describeUrl } from "./download.ts";
 

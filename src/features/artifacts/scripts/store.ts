@@ -1,16 +1,7 @@
-import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
-import { definitionOn } from "../../core/schedule/view.ts";
-import { FlotillaError } from "../../util/error.ts";
-import { shellScript } from "../../util/shell-script.ts";
-import type { Found } from "./decisions.ts";
-import {
-  type Artifact,
-  artifactDirectory,
-  artifactOf,
-  artifactPath,
-  mentionsArtifact,
-  withArtifactPath,
-} from "./options.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { shellScript } from "../../../util/shell-script.ts";
+import type { Found } from "../decisions/faults.ts";
+import { type Artifact, artifactDirectory } from "../options.ts";
 
 /** An artifact on one machine. */
 export interface StoredArtifact {
@@ -94,15 +85,3 @@ function parseFound(line: string): Found {
     };
   throw new FlotillaError("artifact-failed", `unexpected output: ${line.slice(0, 200)}`);
 }
-
-export const hooks: ScriptHooks = {
-  extendUnit: (view, record, machine) => {
-    const artifact = artifactOf(definitionOn(view, record.name, machine));
-    if (!artifact) return {};
-    return { record: { ...record, ...withArtifactPath(artifactPath(artifact), record.text, record.files) } };
-  },
-  prepareVerification: ({ text, files }) =>
-    [text, ...files.map((file) => file.text)].some(mentionsArtifact)
-      ? withArtifactPath(`${artifactDirectory}/artifact`, text, files)
-      : { text, files },
-};

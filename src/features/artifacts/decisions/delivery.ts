@@ -1,0 +1,100 @@
+import type { Definition, MachineRecord } from "../../../core/cluster/state.ts";
+import { unmatchedMetadata } from "../../../core/schedule/constraint.ts";
+import { parseDefinition, type View } from "../../../core/schedule/view.ts";
+import { wholeText } from "../../../core/unit/attachment.ts";
+import type { Unit } from "../../../core/unit/unit.ts";
+import { type Rollout, revisionsOf } from "../../rollouts/state.ts";
+import { type Artifact, artifactOf, mentionsArtifact } from "../options.ts";
+import type { StoredArtifact } from "../scripts/store.ts";
+
+/** What the machines store, by machine and hash. A machine that is not reachable or not listed yet has no entry. */
+type Holdings = ReadonlyMap<string, ReadonlyMap<string, StoredArtifact>>;
+
+export interface ArtifactFacts {
+  readonly view: View;
+  readonly holdings: Holdings;
+  /** Members' machines keep every artifact, so that it outlives the machines that run it. */
+  isMember(machine: MachineRecord): boolean;
+}
+
+export type ArtifactTask =
+  | { readonly do: "copy"; readonly artifact: Artifact; readonly from: string; readonly size: number }
+  | { readonly do: "install"; readonly artifact: Artifact };
+
+/** A machine that has the complete file. */
+export function sourceOf(
+  holdings: Holdings,
+  hash: string,
+): { readonly from: string; readonly size: number } | undefined {
+  for (const [from, stored] of holdings) {
+    const size = stored.get(hash)?.size;
+    if (size !== undefined) return { from, size };
+  }
+  return undefined;
+}
+
+export const mustStore = (facts: ArtifactFacts, { unit }: ArtifactUse, machine: MachineRecord): boolean =>
+  facts.isMember(machine) || isEligible(facts.view, unit, machine);
+
+/** The next step that brings an artifact to a machine; undefined if there is none, or no source. */
+export function decideDelivery(
+  facts: ArtifactFacts,
+  use: ArtifactUse,
+  machine: MachineRecord,
+): ArtifactTask | undefined {
+  const { artifact, unit } = use;
+  const stored = facts.holdings.get(machine.id)?.get(artifact.hash);
+  if (stored?.names.includes(artifact.name)) return undefined;
+  if (stored?.size !== undefined)
+    return isEligible(facts.view, unit, machine) ? { do: "install", artifact } : undefined;
+  const source = mustStore(facts, use, machine) ? sourceOf(facts.holdings, artifact.hash) : undefined;
+  return source && { do: "copy", artifact, ...source };
+}
+
+/** An artifact, and a definition that uses it. */
+export interface ArtifactUse {
+  readonly artifact: Artifact;
+  readonly unit: Unit;
+}
+
+/** Artifacts are large, so they are kept for fewer earlier revisions than definitions are. */
+const EARLIER_REVISIONS = 2;
+
+export function useOf(unit: Unit | undefined): ArtifactUse[] {
+  const artifact = artifactOf(unit);
+  return artifact && unit ? [{ artifact, unit }] : [];
+}
+
+const useIn = (name: string, contents: Definition | undefined): ArtifactUse[] =>
+  contents && mentionsArtifact(wholeText(contents.text, contents.files))
+    ? useOf(parseDefinition(name, contents))
+    : [];
+
+/** The artifacts of a unit's present definition, and of those to which it can be rolled back. */
+export function usesOfUnit({ state, catalog }: View, name: string): ArtifactUse[] {
+  const record = state.units.get(name);
+  if (!record) return [];
+  const earlier = revisionsOf(state, record)
+    .filter(({ isPresent, notKept }) => !isPresent && notKept === undefined)
+    .slice(-EARLIER_REVISIONS)
+    .map(({ contents }) => contents);
+  return [
+    ...useOf(catalog.get(name)),
+    ...[record.trial?.former, ...earlier].flatMap((one) => useIn(name, one)),
+  ];
+}
+
+export const usesOfRollout = ({ changes, contents }: Rollout): ArtifactUse[] =>
+  contents.length === 0
+    ? []
+    : Object.entries(changes).flatMap(([name, { from = -1, to }]) =>
+        [contents[from], contents[to]].flatMap((one) => useIn(name, one)),
+      );
+
+/** Whether the unit could ever run on the machine. Load and conflicts do not count, because they change. */
+export function isEligible({ catalog, state }: View, unit: Unit, machine: MachineRecord): boolean {
+  const others = catalog.group(unit.name).flatMap((name) => (name !== unit.name && catalog.get(name)) || []);
+  const admits = ({ fleet }: Unit): boolean =>
+    (fleet.machineId ?? machine.id) === machine.id && !unmatchedMetadata(fleet.metadata, machine.metadata);
+  return state.placements.get(unit.name)?.machine === machine.id || [unit, ...others].every(admits);
+}
