@@ -1,8 +1,9 @@
 // The recent placements of each unit, with the reasons for which they began and ended.
 
 import { supports } from "../format.ts";
-import { describeProof, type Proof } from "../lease/proof.ts";
+import type { Proof } from "../lease/proof.ts";
 import type { ApplyContext } from "./command.ts";
+import { describeProof } from "./events.ts";
 import { earlierTexts } from "./hooks.ts";
 import type { ClusterState, Placement } from "./state.ts";
 

@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { describeProof, type Proof, proofSchema } from "../../../src/core/lease/proof.ts";
+import { describeProof } from "../../../src/core/cluster/events.ts";
+import { type Proof, proofSchema } from "../../../src/core/lease/proof.ts";
 
 const seen = { machine: "m2", bootId: "b1" };
 const proofs: readonly [Proof, string][] = [
