@@ -16,7 +16,7 @@ interface StepCallbacks {
   release(unit: string, generation: number, isLoose?: true): Promise<void>;
   renewGeneration(unit: string, generation: number, reason: string): Promise<void>;
   /** A requested start did not happen. This is not called for a unit that started and then failed. */
-  startFailed(unit: string, problem: string): void;
+  startFailed(unit: string, generation: number, problem: string): void;
   startSucceeded(unit: string, generation: number): Promise<void>;
   /** systemd has finished the start that it was asked for, with any result. */
   startEnded(unit: string): void;
@@ -58,7 +58,7 @@ export function createExecutor(
     }
     observed.note(unit, { started: step.generation, isStarting: true });
     follow(unit, step.generation, step.do === "start" ? link.start(unit) : link.restart(unit))
-      .catch((error) => callbacks.startFailed(unit, describeError(error)))
+      .catch((error) => callbacks.startFailed(unit, step.generation, describeError(error)))
       .finally(() => endStart(observed, callbacks, unit, step.generation));
   };
   /** The start is recorded on the machine last, so that a start that is lost with a connection is repeated. */

@@ -17,7 +17,7 @@ async function executor(unit: string) {
     renewGeneration: async () => {},
     startSucceeded: async () => {},
     startEnded: () => {},
-    startFailed: (name, problem) => failures.push(`${name}: ${problem}`),
+    startFailed: (name, _generation, problem) => failures.push(`${name}: ${problem}`),
   });
   sight.note(unit, { text: "t", dropIn: "d" });
   const run = async (step: Parameters<typeof execute>[1]) => {

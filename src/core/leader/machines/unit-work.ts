@@ -172,7 +172,12 @@ function createSteps(options: UnitWorkOptions) {
       await recordCompletion(context, unit, held(unit, generation));
     },
     startEnded: (unit) => context.observed([unit]),
-    startFailed: (unit, problem) => tryLater(unit, problem, options),
+    startFailed: (unit, generation, problem) => {
+      const wanted = wantedOn(view, machineId, unit);
+      // The failure of a superseded start says nothing about the start that follows it.
+      if (wanted.kind === "launched" && wanted.generation !== generation) resetStartLimits(unit, options);
+      else tryLater(unit, problem, options);
+    },
   });
   return { decide, held, execute };
 }

@@ -88,6 +88,29 @@ test("the problem of a failed start is not reported for the next start that an o
   }
 });
 
+test("a start that fails after its definition was replaced is no failure of the new definition", async () => {
+  const unit = (version) => ({ "late.service": `[Service]\nExecStart=/bin/late ${version}\n` });
+  const cluster = await leading("m1");
+  const { link, active } = cluster.machines["m1"]!;
+  const { start, writeFiles } = link;
+  let endJob;
+  link.start = () => new Promise((resolve) => (endJob = resolve));
+  await cluster.start(unit(1));
+
+  let allowWrites;
+  const isWritable = new Promise((resolve) => (allowWrites = resolve));
+  link.start = start;
+  link.writeFiles = (files) => isWritable.then(() => writeFiles(files));
+  await cluster.start(unit(2));
+  endJob("dependency");
+  await cluster.pass(100);
+  assert.is(cluster.leader.controllers.get("m1")?.unitProblem("late.service"), undefined);
+
+  allowWrites();
+  await cluster.pass(1000);
+  assert.is(active.get("late.service"), "active");
+});
+
 test("it starts again also when the start of the exclusive one was never noted", async () => {
   const cluster = await leading("m1");
   await cluster.start(units);
