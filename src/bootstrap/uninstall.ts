@@ -6,7 +6,7 @@ import { filesDirectory, runDirectory, unitDirectory } from "../core/lease/paths
 import { runScript } from "../core/machine/script.ts";
 import { artifactDirectory } from "../features/artifacts/options.ts";
 import { isDerived } from "../features/datasets/options/data.ts";
-import { isUnderWay } from "../features/rollouts/state.ts";
+import { isUnderWay } from "../features/rollouts/state/hooks.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { shellScript } from "../util/shell-script.ts";
 import { clientOf, ensureCredentials } from "./authority.ts";

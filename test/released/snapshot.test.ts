@@ -11,7 +11,7 @@ import { formats } from "../../src/core/format.ts";
 import { configSchema } from "../../src/daemon/config.ts";
 import { found, join as joinCluster } from "../../src/daemon/member.ts";
 import { isDerived } from "../../src/features/datasets/options/data.ts";
-import { revisionsOf } from "../../src/features/rollouts/state.ts";
+import { revisionsOf } from "../../src/features/rollouts/state/revisions.ts";
 import { silentLog } from "../../src/util/log.ts";
 import { until } from "../core/raft/loopback.ts";
 import { lacking } from "./lacking.ts";

@@ -5,7 +5,7 @@ import { storedUnits } from "../../core/schedule/wanted.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { isUnderWay } from "../rollouts/state.ts";
+import { isUnderWay } from "../rollouts/state/hooks.ts";
 import {
   type Certificate,
   caddyVariables,

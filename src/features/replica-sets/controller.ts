@@ -10,7 +10,7 @@ import { parseUnitName } from "../../core/unit/name.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { isDerived } from "../datasets/options/data.ts";
-import { isSame } from "../rollouts/state.ts";
+import { isSame } from "../rollouts/state/revisions.ts";
 import {
   decideProgress,
   decideReplicaSet,

@@ -30,7 +30,7 @@ import {
   reversal,
   targetOf,
 } from "./decisions.ts";
-import { isRestart, isUnderWay, type Rollout, type RolloutProgress } from "./state.ts";
+import { isRestart, isUnderWay, type Rollout, type RolloutProgress } from "./state/hooks.ts";
 
 declare module "../../core/leader/leader.ts" {
   interface Leader {

@@ -6,7 +6,8 @@ import type { View } from "../../core/schedule/view.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { holdsMs, isFailure, type UnitStatus } from "../../core/unit/status.ts";
 import { isPart } from "../../core/unit/unit.ts";
-import { isRestart, isSame, type Rollout, type RolloutProgress, type RolloutStep } from "./state.ts";
+import { isRestart, type Rollout, type RolloutProgress, type RolloutStep } from "./state/hooks.ts";
+import { isSame } from "./state/revisions.ts";
 
 /*
  * The state machine of a rollout.

@@ -4,7 +4,7 @@ import type { Feature } from "../../core/feature.ts";
 export const rollouts: Feature = {
   name: "rollouts",
   options: () => import("./options.ts"),
-  state: () => import("./state.ts"),
+  state: () => import("./state/hooks.ts"),
   decisions: () => import("./decisions.ts"),
   controller: () => import("./controller.ts"),
   requests: () => import("./requests.ts"),

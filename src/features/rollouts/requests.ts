@@ -27,7 +27,8 @@ import { parseUnitName } from "../../core/unit/name.ts";
 import { ownedBy, type Unit } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { isDerived } from "../datasets/options/data.ts";
-import { previousOf, type RolloutPlan, type RolloutStep, revisionNotFound, revisionsOf } from "./state.ts";
+import type { RolloutPlan, RolloutStep } from "./state/hooks.ts";
+import { previousOf, revisionNotFound, revisionsOf } from "./state/revisions.ts";
 
 interface Rollback {
   readonly name: string;

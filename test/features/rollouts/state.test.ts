@@ -1,7 +1,11 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { type Desired, loadState, saveState } from "../../../src/core/cluster/state.ts";
-import { FORMER_CHARACTERS_MAX, previousOf, revisionsOf } from "../../../src/features/rollouts/state.ts";
+import {
+  FORMER_CHARACTERS_MAX,
+  previousOf,
+  revisionsOf,
+} from "../../../src/features/rollouts/state/revisions.ts";
 import { testCluster } from "../../core/cluster/state.ts";
 
 const web = "web.service";

@@ -3,7 +3,8 @@ import { unmatchedMetadata } from "../../../core/schedule/constraint.ts";
 import { parseDefinition, type View } from "../../../core/schedule/view.ts";
 import { wholeText } from "../../../core/unit/attachment.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import { type Rollout, revisionsOf } from "../../rollouts/state.ts";
+import type { Rollout } from "../../rollouts/state/hooks.ts";
+import { revisionsOf } from "../../rollouts/state/revisions.ts";
 import { type Artifact, artifactOf, mentionsArtifact } from "../options.ts";
 import type { StoredArtifact } from "../scripts/store.ts";
 

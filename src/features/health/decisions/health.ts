@@ -8,7 +8,7 @@ import type { View } from "../../../core/schedule/view.ts";
 import { movingTo, withUsers } from "../../../core/schedule/wanted.ts";
 import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
 import type { HealthFacts } from "../../../core/unit/status.ts";
-import { isUnderWay } from "../../rollouts/state.ts";
+import { isUnderWay } from "../../rollouts/state/hooks.ts";
 import type { HealthOptions } from "../options.ts";
 import type { CheckResult } from "../scripts.ts";
 import { type HealthFailure, healthFailureOf } from "../state.ts";

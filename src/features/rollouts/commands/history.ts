@@ -7,7 +7,7 @@ import { printJson, printLines, show } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { selectUnits } from "../../../cli/units/selection.ts";
 import type { RevisionsAnswer, RevisionView } from "../routes.ts";
-import { revisionNotFound } from "../state.ts";
+import { revisionNotFound } from "../state/revisions.ts";
 import { differenceOfRevisions, isCurrent } from "./revision.ts";
 
 type Column = (revision: RevisionView, unit: string, isFull: boolean) => string;

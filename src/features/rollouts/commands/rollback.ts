@@ -10,7 +10,7 @@ import { selectUnits } from "../../../cli/units/selection.ts";
 import { canRoll } from "../../../compat/commands/earlier-members.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import type { RevisionsAnswer, RevisionView } from "../routes.ts";
-import { revisionNotFound } from "../state.ts";
+import { revisionNotFound } from "../state/revisions.ts";
 import { completeRollout, followRollout, rolloutsOver } from "./follow.ts";
 import { differenceOfRevisions, isCurrent, revisionIn } from "./revision.ts";
 
