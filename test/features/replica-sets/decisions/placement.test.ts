@@ -1,10 +1,10 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { schedule } from "../../../src/core/schedule/schedule.ts";
-import { createView } from "../../../src/core/schedule/view.ts";
-import { parseUnit } from "../../../src/core/unit/unit.ts";
-import { instancesOf } from "../../../src/features/replica-sets/options.ts";
-import { testCluster } from "../../core/cluster/state.ts";
+import { schedule } from "../../../../src/core/schedule/schedule.ts";
+import { createView } from "../../../../src/core/schedule/view.ts";
+import { parseUnit } from "../../../../src/core/unit/unit.ts";
+import { instancesOf } from "../../../../src/features/replica-sets/options.ts";
+import { testCluster } from "../../../core/cluster/state.ts";
 
 function scene(...machines) {
   const cluster = testCluster(...machines);
