@@ -3,7 +3,7 @@
 import { hooksOf } from "../feature.ts";
 import type { LeaseParameters } from "../lease/bound.ts";
 import type { Proof } from "../lease/proof.ts";
-import { cancelledMovePrefix } from "./placement-history.ts";
+import { cancelledMovePrefix, describeProof } from "./placement-history.ts";
 import type { ClusterState, Desired, RestoreStatus } from "./state.ts";
 
 /** The state keeps at least this many events. */
@@ -191,28 +191,3 @@ function messageOf<Kind extends EventKind>(
   const words = wordings.find((each) => event.kind in each) as Wording;
   return words[event.kind](event);
 }
-
-const anchors = {
-  renewal: "the last renewal was sent",
-  suspicion: "the machine became suspect",
-  election: "the leader was elected",
-};
-
-/** The proof in one sentence for people. */
-export function describeProof(proof: Proof): string {
-  const { machine } = proof;
-  switch (proof.kind) {
-    case "stopped":
-      return `systemd on ${machine} acknowledged the stop`;
-    case "new-boot":
-      return `machine ${machine} rebooted (boot ID ${proof.now}) and is not running the unit`;
-    case "fence-device":
-      return `${proof.device} reported that machine ${machine} is powered off`;
-    case "lease-bound":
-      return `the lease of ${machine} has expired: ${seconds(proof.waitedMs)} since ${anchors[proof.since]}`;
-    case "operator":
-      return `${proof.operator} confirmed that machine ${machine} is down, ${seconds(proof.earlyMs)} before the failover delay ended`;
-  }
-}
-
-const seconds = (ms: number) => `${(ms / 1000).toFixed(1)} s`;

@@ -3,7 +3,6 @@
 import { supports } from "../format.ts";
 import type { Proof } from "../lease/proof.ts";
 import type { ApplyContext } from "./command.ts";
-import { describeProof } from "./events.ts";
 import { earlierTexts } from "./hooks.ts";
 import type { ClusterState, Placement } from "./state.ts";
 
@@ -197,3 +196,28 @@ function whyLeft(
       return earlierTexts(state).constraintsChanged ?? "its placement constraints changed";
   }
 }
+
+const anchors = {
+  renewal: "the last renewal was sent",
+  suspicion: "the machine became suspect",
+  election: "the leader was elected",
+};
+
+/** The proof in one sentence for people. */
+export function describeProof(proof: Proof): string {
+  const { machine } = proof;
+  switch (proof.kind) {
+    case "stopped":
+      return `systemd on ${machine} acknowledged the stop`;
+    case "new-boot":
+      return `machine ${machine} rebooted (boot ID ${proof.now}) and is not running the unit`;
+    case "fence-device":
+      return `${proof.device} reported that machine ${machine} is powered off`;
+    case "lease-bound":
+      return `the lease of ${machine} has expired: ${seconds(proof.waitedMs)} since ${anchors[proof.since]}`;
+    case "operator":
+      return `${proof.operator} confirmed that machine ${machine} is down, ${seconds(proof.earlyMs)} before the failover delay ended`;
+  }
+}
+
+const seconds = (ms: number) => `${(ms / 1000).toFixed(1)} s`;
