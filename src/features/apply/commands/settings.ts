@@ -150,6 +150,7 @@ export function expandBraces(text: string, at?: string, room = NAMES_MAX): strin
   const refuse = (problem: string, hint: string): never => {
     throw new FlotillaError("settings-invalid", `${text}: ${problem}`, { at, hint });
   };
+  if (/\{[^}]*\{/.test(text)) refuse("braces cannot be nested", "write a separate entry for each group");
   const checked = text.replace(/\{([^{}]*)\}/g, (group, inside: string) => {
     // Unlike in a shell, `{a}` is `a`.
     if (!inside.includes("..")) return inside.includes(",") ? group : inside;
@@ -171,7 +172,8 @@ export function expandBraces(text: string, at?: string, room = NAMES_MAX): strin
       `the file exceeds the limit of ${NAMES_MAX} names`,
       "split the directory, and give each part its own owns list",
     );
-  return names;
+  // A shell drops an empty word, but here it is a mistake that the caller reports.
+  return names.length > 0 ? names : [""];
 }
 
 /** The text with the ranges that releases up to 0.5.0 read in it: `{01..03}` was `{1..3}`. */

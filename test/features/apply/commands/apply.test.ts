@@ -299,6 +299,8 @@ test("new constraints move a unit, and the plan says why", async ({ m }) => {
 test("braces mean what they mean to a shell", () => {
   assert.equal(expandBraces("app@{1..3}.service"), ["app@1.service", "app@2.service", "app@3.service"]);
   assert.equal(expandBraces("{a,b}-{x,y}"), ["a-x", "a-y", "b-x", "b-y"]);
+  assert.equal(expandBraces(""), [""]);
+  assert.throws(() => expandBraces("{a,b{c,d}}"), /cannot be nested/);
   assert.equal(
     expandBraces("{08..10} {9..010} {0..0} {00..0}"),
     ["08", "09", "10"].flatMap((one) => [`${one} 009 0 00`, `${one} 010 0 00`]),
