@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { describeProof } from "../../../src/core/cluster/events.ts";
+import { describeProof } from "../../../src/core/cluster/placement-history.ts";
 import { type Proof, proofSchema } from "../../../src/core/lease/proof.ts";
 
 const seen = { machine: "m2", bootId: "b1" };

@@ -20,13 +20,13 @@ export const host = `127.${64 + (process.pid >> 16)}.${(process.pid >> 8) & 255}
 let lastPort = 7400;
 
 /** A place for a member: its id, its port at `host`, its certificate. */
-export interface DiskAssignment {
+export interface Seat {
   readonly id: string;
   readonly port: number;
   readonly credentials: Credentials;
 }
 
-export const addressOf = ({ port }: DiskAssignment) => `${host}:${port}`;
+export const addressOf = ({ port }: Seat) => `${host}:${port}`;
 
 /** Real members with real disks and mutual TLS, all in this process. */
 export async function createLoopback() {
@@ -36,11 +36,11 @@ export async function createLoopback() {
   process.once("exit", () => rmSync(root, { recursive: true }));
   const diskOf = (name: string) => openDisk(join(root, name));
 
-  const seat = async (name: string, credentials?: Credentials): Promise<DiskAssignment> => {
+  const seat = async (name: string, credentials?: Credentials): Promise<Seat> => {
     const { id } = await openIdentity(diskOf(name), { cluster: "c", name });
     return { id, port: ++lastPort, credentials: credentials ?? (await authority.issue(name)) };
   };
-  const transportOf = (at: DiskAssignment, log: Log = silentLog, announced = announce()) =>
+  const transportOf = (at: Seat, log: Log = silentLog, announced = announce()) =>
     createTlsTransport({
       ...at,
       cluster: "c",
@@ -53,7 +53,7 @@ export async function createLoopback() {
     });
   /** A member that understands these formats, with a state machine of the test. */
   const open = async (
-    at: DiskAssignment,
+    at: Seat,
     stateMachine: StateMachine,
     more: {
       readonly understood?: Formats;
@@ -81,11 +81,11 @@ export async function createLoopback() {
     authority,
     seat,
     transportOf,
-    found: async (seats: readonly DiskAssignment[], state = "[]") => {
+    found: async (seats: readonly Seat[], state = "[]") => {
       const members = seats.map((at) => ({ id: at.id, address: addressOf(at) }));
       for (const { id } of seats) await foundMember(diskOf(nameOf(id)), { members, state });
     },
-    openSeat: async (at: DiskAssignment, onRemoved = () => {}) => {
+    openSeat: async (at: Seat, onRemoved = () => {}) => {
       const items: string[] = [];
       const stateMachine: StateMachine = {
         apply: ({ data }) => items.push(data),

@@ -1,4 +1,4 @@
-import { createLoopback, type DiskAssignment, leaderOf } from "../../core/raft/loopback.ts";
+import { createLoopback, leaderOf, type Seat } from "../../core/raft/loopback.ts";
 import type { Bench } from "./bench.ts";
 import { type Report, timed } from "./figure.ts";
 
@@ -59,7 +59,7 @@ async function measureThree(loopback: Loopback, runs: number, report: Report): P
   const name = "raft, three members";
   const seats = await Promise.all(["m1", "m2", "m3"].map((seat) => loopback.seat(seat)));
   await loopback.found(seats);
-  const opened = new Map<DiskAssignment, Opened>();
+  const opened = new Map<Seat, Opened>();
   for (const at of seats) opened.set(at, await loopback.openSeat(at));
   await measureMember(name, [...opened.values()], runs, report);
   const members = () => [...opened.values()].map(({ member }) => member);

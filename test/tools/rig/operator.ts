@@ -25,7 +25,7 @@ function adaptClusterFile({ profile, login, networks, jumpHost }: Rig, file: str
 
 export const bracketed = (address: string): string => (address.includes(":") ? `[${address}]` : address);
 
-interface FileWarning {
+interface Complaint {
   readonly about?: string;
   readonly message: string;
   readonly hint?: string;
@@ -33,7 +33,7 @@ interface FileWarning {
 }
 
 /** The commands that bootstrap printed, or those that set the line of sshd_config that it named. */
-function remedyOf({ commands = [], hint = "" }: FileWarning): readonly string[] {
+function remedyOf({ commands = [], hint = "" }: Complaint): readonly string[] {
   const line = /`([^`']+)` in sshd_config/.exec(hint)?.[1];
   if (line === undefined) return commands;
   return [`echo '${line}' >>/etc/ssh/sshd_config.d/00-flotilla.conf`, "systemctl reload ssh"];
@@ -56,7 +56,7 @@ export async function prepareBootstrap(
   adaptClusterFile(rig, file);
   for (let round = 1; ; round++) {
     const { code, stdout, stderr } = await flotillactl(["bootstrap", file, "--yes", "--dry-run", "--json"]);
-    const { failures = [], warnings = [] } = JSON.parse(stdout || "{}") as Record<string, FileWarning[]>;
+    const { failures = [], warnings = [] } = JSON.parse(stdout || "{}") as Record<string, Complaint[]>;
     if (code === 0) {
       if (heedsWarnings) await applyRemedies(rig, warnings);
       return;
@@ -67,7 +67,7 @@ export async function prepareBootstrap(
 }
 
 /** Returns how many of the complaints had a remedy. */
-async function applyRemedies({ machines }: Rig, complaints: readonly FileWarning[]): Promise<number> {
+async function applyRemedies({ machines }: Rig, complaints: readonly Complaint[]): Promise<number> {
   const applied = complaints.flatMap((complaint) => {
     const machine = machines.find(({ name }) => name === complaint.about);
     const script = remedyOf(complaint).join("\n");

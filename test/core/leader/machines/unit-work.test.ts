@@ -93,11 +93,11 @@ test("a start that fails after its definition was replaced is no failure of the 
   const cluster = await leading("m1");
   const { link, active } = cluster.machines["m1"]!;
   const { start, writeFiles } = link;
-  let endJob;
+  let endJob = (_result) => {};
   link.start = () => new Promise((resolve) => (endJob = resolve));
   await cluster.start(unit(1));
 
-  let allowWrites;
+  let allowWrites = () => {};
   const isWritable = new Promise((resolve) => (allowWrites = resolve));
   link.start = start;
   link.writeFiles = (files) => isWritable.then(() => writeFiles(files));

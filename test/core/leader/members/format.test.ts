@@ -10,7 +10,7 @@ import { announce } from "../../../../src/core/raft/announcement.ts";
 import type { Consensus } from "../../../../src/core/raft/consensus.ts";
 import { systemClock } from "../../../../src/util/clock.ts";
 import type { FlotillaError } from "../../../../src/util/error.ts";
-import { createLoopback, type DiskAssignment, leaderOf, until } from "../../raft/loopback.ts";
+import { createLoopback, leaderOf, type Seat, until } from "../../raft/loopback.ts";
 import { workWhenElected } from "../elected.ts";
 
 const member = (max: number | undefined) => ({
@@ -35,7 +35,7 @@ const loopback = await createLoopback();
 test.after(() => loopback.close());
 
 /** A member of a version that understands these formats, on the real wire and disk, with the leader's work. */
-async function run(seat: DiskAssignment, understood: Formats): Promise<Running> {
+async function run(seat: Seat, understood: Formats): Promise<Running> {
   const replica = createReplica(systemClock, understood);
   const running = { replica, leader: undefined, fatal: undefined } as unknown as Running;
   const onFatal = (error: FlotillaError) => {
