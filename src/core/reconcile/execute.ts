@@ -15,8 +15,11 @@ import { isGuarded, isOurs, isRunning, type Seen, type Step } from "./plan.ts";
 interface StepCallbacks {
   release(unit: string, generation: number, isLoose?: true): Promise<void>;
   renewGeneration(unit: string, generation: number, reason: string): Promise<void>;
-  /** A requested start did not happen. This is not called for a unit that started and then failed. */
-  startFailed(unit: string, generation: number, problem: string): void;
+  /**
+   * A requested start did not happen. This is not called for a unit that started and then failed. `previous` is the
+   * generation that may still run.
+   */
+  startFailed(unit: string, generation: number, problem: string, previous?: number): void;
   startSucceeded(unit: string, generation: number): Promise<void>;
   /** systemd has finished the start that it was asked for, with any result. */
   startEnded(unit: string): void;
@@ -56,9 +59,15 @@ export function createExecutor(
       await link.markStarting(unit, step.generation);
       if (observed.has(unit)) observed.note(unit, { asked: step.generation });
     }
+    // Until systemd has answered a restart, the previous generation may still run.
+    let previous = step.do === "restart" ? observed.of(unit).started : undefined;
     observed.note(unit, { started: step.generation, isStarting: true });
-    follow(unit, step.generation, step.do === "start" ? link.start(unit) : link.restart(unit))
-      .catch((error) => callbacks.startFailed(unit, step.generation, describeError(error)))
+    const job = (step.do === "start" ? link.start(unit) : link.restart(unit)).then((result) => {
+      previous = undefined;
+      return result;
+    });
+    follow(unit, step.generation, job)
+      .catch((error) => callbacks.startFailed(unit, step.generation, describeError(error), previous))
       .finally(() => endStart(observed, callbacks, unit, step.generation));
   };
   /** The start is recorded on the machine last, so that a start that is lost with a connection is repeated. */

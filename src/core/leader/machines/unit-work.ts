@@ -172,11 +172,11 @@ function createSteps(options: UnitWorkOptions) {
       await recordCompletion(context, unit, held(unit, generation));
     },
     startEnded: (unit) => context.observed([unit]),
-    startFailed: (unit, generation, problem) => {
+    startFailed: (unit, generation, problem, previous) => {
       const wanted = wantedOn(view, machineId, unit);
       // The failure of a superseded start says nothing about the start that follows it.
       if (wanted.kind === "launched" && wanted.generation !== generation) resetStartLimits(unit, options);
-      else tryLater(unit, problem, options);
+      else tryLater(unit, problem, options, previous);
     },
   });
   return { decide, held, execute };
@@ -211,13 +211,13 @@ function predecessorOf(
   return isEnd ? order.stopsAfter(unit, machine) : undefined;
 }
 
-function tryLater(unit: string, problem: string, options: UnitWorkOptions): void {
+function tryLater(unit: string, problem: string, options: UnitWorkOptions, previous?: number): void {
   const { observedUnits, tries } = options;
   const { started } = observedUnits.of(unit);
   // Until the next try the unit counts as started. Otherwise each signal of the failure would lead to a new try at once.
   tries.fail(unit, problem, () => {
     if (observedUnits.of(unit).started === started)
-      observedUnits.note(unit, { started: undefined, asked: undefined });
+      observedUnits.note(unit, { started: previous, asked: undefined });
     resetStartLimits(unit, options);
   });
   void rereadState(unit, options);

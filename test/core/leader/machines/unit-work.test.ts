@@ -33,6 +33,20 @@ test("a fence stops what requires an exclusive unit along with it: that starts a
   assert.is(after.active.get("user.service"), "active");
 });
 
+test("a restart that systemd never received is repeated as a restart", async () => {
+  const unit = (version) => ({ "web.service": `[Service]\nExecStart=/bin/web ${version}\n` });
+  const cluster = await leading("m1");
+  const { link } = cluster.machines["m1"]!;
+  await cluster.start(unit(1));
+
+  const { restart } = link;
+  let requests = 0;
+  link.restart = (name) => (++requests === 1 ? Promise.reject(new Error("no reply")) : restart(name));
+  await cluster.start(unit(2));
+  await cluster.pass(5000);
+  assert.is(requests, 2);
+});
+
 test("it starts again also when the connection is lost before it does", async () => {
   const cluster = await leading("m1");
   await cluster.start(units);
