@@ -78,7 +78,10 @@ export function createCopies({
       const newest = Number(/FLOTILLA_NEWEST=(\d+)/.exec(source)?.[1] ?? 0);
       const copy = disks.get(machine);
       if (copy && copy.stay >= newest) return true;
-      if (copy && copy.written === written) judge.object(`lost_acks: ${machine} puts the newest data aside`);
+      // A placement can end before the service has written anything. Its copy then equals the older ones.
+      const isDuplicate = [...disks.values()].some((one) => one.stay >= newest && one.written === written);
+      if (copy && copy.written === written && !isDuplicate)
+        judge.object(`lost_acks: ${machine} puts the newest data aside`);
       disks.delete(machine);
       const snapshot = full.has(machine) ? undefined : snapshots.latest(machine, source);
       trace(`${machine}: data of stay ${newest} are ${snapshot ? "restored" : "missing"}`);
