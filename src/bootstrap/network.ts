@@ -202,7 +202,7 @@ const groupBy = (paths: readonly Blocked[], keyOf: (path: Blocked) => string): [
 /** Describes the connections to one machine that do not work, with the rules that admit them. */
 export function judgeBlocked(blocked: readonly Blocked[], firewall: Firewall): MachineProblem {
   const portOf = ({ protocol, port }: Blocked): string => `${protocol.toUpperCase()} port ${port}`;
-  const failures = groupBy(blocked, (path) => `${portOf(path)} ${path.error}`).map(
+  const failures = groupBy(blocked, (path) => `${portOf(path)} ${path.error.toLowerCase()}`).map(
     ([first, same]) =>
       `${portOf(first)} (${first.service}) from ${sourcesOf(same)}: ${first.error.toLowerCase()}`,
   );
@@ -286,15 +286,18 @@ async function connectFrom(connection: Connection, paths: readonly Path[]): Prom
     asUser: true,
   });
   const lines = stdout.split("\n").map((line) => line.split(" "));
+  const lineOf = (path: Path): string[] => lines.find(([key]) => key === keyOf(path)) ?? [];
+  const isRefused = (path: Path): boolean => /refused/i.test(lineOf(path).slice(2).join(" "));
   return paths.map((path) => {
-    const [, source, ...words] = lines.find(([key]) => key === keyOf(path)) ?? [];
+    const [, source, ...words] = lineOf(path);
     if (source === undefined)
       throw new FlotillaError("step-failed", `no result for ${keyOf(path)}: ${stderr}`, {
         at: connection.at,
       });
     const result = words.join(" ");
-    // Nothing listens on UDP yet, and only a query that arrives is refused.
-    const isOpen = result === "open" || (path.protocol === "udp" && /refused/i.test(result));
+    // Nothing listens on UDP yet, so a query that arrives is refused. A firewall that rejects it also rejects TCP.
+    const hasArrived = path.protocol === "udp" && isRefused(path) && !isRefused({ ...path, protocol: "tcp" });
+    const isOpen = result === "open" || hasArrived;
     return [path, { error: isOpen ? undefined : result, source: source === "-" ? undefined : source }];
   });
 }

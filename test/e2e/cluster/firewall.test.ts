@@ -75,6 +75,7 @@ test("bootstrap changes nothing until the rules that it prints are added, and ba
     about(failures, "m2"),
     /22 \(SSH\) from m1: connection refused.*7401 \(API\) from m1, the operator/,
   );
+  assert.match(about(failures, "m2"), /UDP port 53 \(DNS\) from (m1, )?m3/);
   assert.match(about(warnings, "m3"), "ufw limits the rate of SSH connections from m1, m2");
   assert.match(about(warnings, "m1"), "fail2ban can ban SSH connections");
   assert.match(await m1.exec("fail2ban-client", "status", "sshd"), /Total failed:\s+0/);
