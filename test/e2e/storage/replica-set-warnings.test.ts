@@ -24,7 +24,7 @@ test("start prints a risk of all instances once", async () => {
 
 test("a second replica set with the same port is refused", async () => {
   const { stderr } = await scene.refused("start", TEMPLATE, "--set=name=two");
-  assert.match(stderr, /db@\.service uses port 5432 .*port=/);
+  assert.match(stderr, /two@1\.service needs port 5432, which db@\d\.service uses/);
   await scene.expect("destroy", "two@*");
 });
 
