@@ -31,4 +31,5 @@ for _ in {1..20}; do
   [ "$seen" != "$now" ] || break
   seen=$now
   settle "$1"
+  sleep "${2:-0}" # A path unit misses the changes around the end of its service, so the service waits for quiet.
 done
