@@ -7,8 +7,11 @@ echo "host-name $(uname -n)"
 echo "${SSH_CONNECTION:-}" | awk '{ print "reached-at", $3 }'
 ip -o address show scope global 2>/dev/null | awk '!/ (temporary|deprecated) / { print $4, $2 }' | while read -r network device; do
   # Some providers give a machine a /32, and a route to the rest of its network.
-  routed=$(ip route show match "${network%/32}" dev "$device" 2>/dev/null | sed -n 's|^[0-9.]*\(/[0-9]*\) .*|\1|p' | head -n 1)
-  case $network in *.*/32) network=${network%/32}${routed:-/32} ;; esac
+  case $network in *.*/32)
+    routed=$(ip route show match "${network%/32}" dev "$device" 2>/dev/null | sed -n 's|^[0-9.]*\(/[0-9]*\) .*|\1|p' | head -n 1)
+    network=${network%/32}${routed:-/32}
+    ;;
+  esac
   echo "address $network $device"
 done
 { ip route show default; ip -6 route show default; } 2>/dev/null | sed -n 's/.* dev \([^ ]*\).*/default-route \1/p'
