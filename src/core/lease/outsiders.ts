@@ -20,6 +20,13 @@ export function outsideNote(outsiders: readonly Outsider[]): string | undefined 
 /** One word for the session, which compares the names of PAM services in the same form. */
 const encoded = (service: string): string => service.replace(/[^A-Za-z0-9_.-]/gu, "_");
 
+/**
+ * The environment that keeps `su` in a script from opening a login session, which nothing would watch. pam_systemd skips the class
+ * `none`; before systemd 258, logind rejects it with the same effect. Sessions that the unit file shows are fenced, and stay allowed.
+ */
+export const loginEnvironment = (outsiders: readonly Outsider[]): string[] =>
+  outsiders.some(({ pamServices }) => pamServices) ? [] : ["XDG_SESSION_CLASS=none"];
+
 /** A warning for people; undefined if the fence covers the command. */
 export function describeOutsider(outsider: Outsider): string | undefined {
   const { command, isInSlice, container, remedy, pamServices } = outsider;

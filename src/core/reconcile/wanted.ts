@@ -6,7 +6,7 @@ import { hooksOf } from "../feature.ts";
 import { supports } from "../format.ts";
 import { dropIn, type Manifest, requiringGate } from "../lease/drop-in.ts";
 import type { MachineFile } from "../lease/machine-files.ts";
-import { outsideNote } from "../lease/outsiders.ts";
+import { loginEnvironment, outsideNote } from "../lease/outsiders.ts";
 import { type DelayClass, filesDirectory, leaseSlice, namesOf, unitDirectory } from "../lease/paths.ts";
 import { closureOf } from "../schedule/catalog.ts";
 import { isGlobalLoadedOn, reasonToLeave, replacerOf } from "../schedule/constraint.ts";
@@ -187,7 +187,7 @@ function pushed(view: View, stored: UnitRecord, isExclusive: boolean, machine: s
     ...catalog.installedIn(name, "requiredBy").map((unit) => `Requires=${unit}`),
     ...(catalog.get(name)?.parts ?? []).flatMap((part) => [`Requires=${part}`, `After=${part}`]),
   ];
-  const environment: string[] = [];
+  const environment = name.endsWith(".service") ? loginEnvironment(catalog.get(name)?.outsiders ?? []) : [];
   const steps: string[] = [];
   let record = stored;
   for (const hooks of hooksOf("scripts")) {

@@ -56,6 +56,18 @@ async function openOtherSessions(machine: Machine): Promise<() => Promise<void>>
   return async () => assert.is(await running(), 3, "the other sessions are untouched");
 }
 
+async function expectFailover(machine: Machine): Promise<void> {
+  machine.partition();
+  try {
+    await waitUntil(30_000, "it starts elsewhere", () => lines().some((line) => line !== machine.name));
+    assert.not(lines().includes("two writers"), "two writers");
+    assert.is(await writersOn(machine), 0);
+  } finally {
+    machine.heal();
+    await scene.untilWhole();
+  }
+}
+
 test.before(async () => {
   const put = 'printf %s "$0" >/usr/local/bin/writer && chmod 755 /usr/local/bin/writer';
   await Promise.all(rig.machines.map((machine) => machine.exec("sh", "-c", put, writer)));
@@ -125,19 +137,29 @@ for (const [name, machine, service] of [
     await untilWritesOn(machine);
     const expectUntouched = await openOtherSessions(machine);
     const boot = machine.bootId();
-    machine.partition();
-    try {
-      await waitUntil(30_000, "it starts elsewhere", () => lines().some((line) => line !== machine.name));
-      assert.not(lines().includes("two writers"), "two writers");
-      assert.is(await writersOn(machine), 0);
-    } finally {
-      machine.heal();
-      await scene.untilWhole();
-    }
+    await expectFailover(machine);
     const isForgotten = async () => (await machine.exec("ls", "/run/flotilla/outside")) === "";
     await waitUntil(15_000, "its stop is accepted", isForgotten);
     assert.is(machine.bootId(), boot);
     await expectUntouched();
+  });
+
+for (const machine of [m1, m2])
+  test(`${machine.name}: the same commands in a script stay in the unit, and are fenced with it`, async () => {
+    const forms = ["su ops -c", "su - ops -c", "runuser -l ops -c", "sudo -i -u ops sh -c"];
+    const script = [
+      ...forms.map((form) => `echo "${form}: $(${form} 'grep ^0:: /proc/self/cgroup')" >>/run/cgroups`),
+      "su - root -c 'setsid -f writer'",
+    ];
+    const put = 'rm -f /run/cgroups; printf "%s\\n" "$@" >/usr/local/bin/legacy';
+    await Promise.all(rig.machines.map((each) => each.exec("sh", "-c", put, "sh", ...script)));
+    await startOn(machine, unit, "RemainAfterExit=yes", "ExecStart=/bin/sh /usr/local/bin/legacy");
+    await untilWritesOn(machine);
+    assert.equal(
+      (await machine.exec("cat", "/run/cgroups")).trim().split("\n"),
+      forms.map((form) => `${form}: 0::/flotilla.slice/${unit}`),
+    );
+    await expectFailover(machine);
   });
 
 test("a unit that an earlier release started is covered without a restart", async () => {
