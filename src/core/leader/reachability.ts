@@ -43,10 +43,13 @@ export function createReachabilityCheck(options: ReachabilityOptions): Reachabil
   const checkedAtMs = new Map<string, number>();
   let reachers: ReadonlyMap<string, readonly string[]> = new Map();
 
+  // A machine that is still being set up is reachable. A busy leader's probe could miss it, and a handover would repeat all setups.
+  const isAway = (id: string): boolean =>
+    !isReady(id) && context.controllers.get(id)?.obeysSinceMs === undefined;
   const isDue = (id: string): boolean =>
-    !isReady(id) && clock.now() - (checkedAtMs.get(id) ?? Number.NEGATIVE_INFINITY) >= CHECK_AGAIN_MS;
+    isAway(id) && clock.now() - (checkedAtMs.get(id) ?? Number.NEGATIVE_INFINITY) >= CHECK_AGAIN_MS;
   const check = async (): Promise<void> => {
-    const away = [...view.state.machines.keys()].filter((id) => !isReady(id));
+    const away = [...view.state.machines.keys()].filter(isAway);
     for (const id of away) checkedAtMs.set(id, clock.now());
     const others = consensus.members().filter(({ id }) => id !== self);
     const reports = new Map<string, ReachReport>();
@@ -60,7 +63,7 @@ export function createReachabilityCheck(options: ReachabilityOptions): Reachabil
       settledOr(asking, isUseful),
     ]);
     // If the machine answers this leader in any way, the leader's own network is not the problem.
-    const lost = away.filter((id) => !isReady(id) && !isHeard(mine.get(self), id));
+    const lost = away.filter((id) => isAway(id) && !isHeard(mine.get(self), id));
     const candidates = others
       .filter(({ id, isVoter }) => isVoter && consensus.health(id)?.status === "up")
       .map(({ id }) => id)
@@ -91,7 +94,7 @@ export function createReachabilityCheck(options: ReachabilityOptions): Reachabil
   const compare = async (candidates: readonly string[], lost: readonly string[]): Promise<void> => {
     const machines = [...view.state.machines.keys()];
     const reports = await reach(machines, candidates);
-    const missed = new Set(lost.filter((id) => !isReady(id)));
+    const missed = new Set(lost.filter(isAway));
     const reached = new Map([[self, new Set(machines.filter((id) => !missed.has(id)))]]);
     for (const [member, report] of reports)
       reached.set(member, new Set(machines.filter((id) => isServed(report, id))));

@@ -90,6 +90,17 @@ test("nor when the machine answers this one as well, if only to refuse: its link
   assert.equal(transfers, []);
 });
 
+test("a machine that has accepted this leader is neither probed nor a reason to hand over", async () => {
+  const { context, lose, transfers, asked } = situation({
+    a: { m1: "silence", m2: "silence" },
+    b: { m2: "silence" },
+  });
+  context.controllers.set("m1", { phase: "connecting", obeysSinceMs: 0 });
+  await lose("m2");
+  assert.equal(transfers, []);
+  assert.equal(asked, ["b: m2", "a: m2"]);
+});
+
 test("nor while a machine is shutting down", async () => {
   const { context, lose, transfers } = situation({ a: { m2: "silence" }, b: {} });
   await context.propose({ kind: "drain", machine: "m3", bootId: "boot-of-m3" });
