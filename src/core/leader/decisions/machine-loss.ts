@@ -61,7 +61,7 @@ export function holdAcknowledgement(state: ClusterState, machine: MachineRecord)
  */
 const FIRST_CONTACT_PER_TTL = 5 / 6;
 /** How long a machine that has accepted a new leader may take to become ready, in milliseconds. */
-const READY_MS_MAX = 8_000;
+export const READY_MS_MAX = 8_000;
 
 export type TakeoverTask =
   | { readonly do: "suspect"; readonly reason: string }

@@ -10,7 +10,7 @@ import type { DelayClass } from "../../lease/paths.ts";
 import { namesOf } from "../../lease/paths.ts";
 import type { MachineLink, Registration } from "../../machine/link.ts";
 import type { LeaderContext } from "../context.ts";
-import { holdAcknowledgement } from "../decisions/machine-loss.ts";
+import { holdAcknowledgement, READY_MS_MAX } from "../decisions/machine-loss.ts";
 import type { MachineController } from "./controller.ts";
 
 export interface Renewals {
@@ -74,23 +74,31 @@ export interface FirstRound {
   readonly over: Promise<void>;
 }
 
-/** Listing the units and reading the files of a hundred machines takes longer than a lease lasts. */
+/** A machine that waits for the first round must still become ready before it is suspected. In milliseconds. */
+const FIRST_ROUND_MS_MAX = READY_MS_MAX / 2;
+
+/**
+ * Listing the units and reading the files of a hundred machines takes longer than a lease lasts. That work would delay the
+ * remaining renewals, so the round continues beyond `limitMs` while it makes progress.
+ */
 export function createFirstRound(clock: Clock, machines: Iterable<string>, limitMs: number): FirstRound {
   const waiting = new Set(machines);
+  const startMs = clock.now();
   let end = () => {};
+  let cancel = () => {};
   const over = new Promise<void>((resolve) => {
     end = resolve;
   });
-  const cancel = clock.after(limitMs, end);
-  const endIfComplete = (): void => {
-    if (waiting.size > 0) return;
+  const scheduleEnd = (): void => {
     cancel();
-    end();
+    const elapsedMs = clock.now() - startMs;
+    const leftMs = Math.min(Math.max(limitMs - elapsedMs, limitMs / 2), FIRST_ROUND_MS_MAX - elapsedMs);
+    if (waiting.size > 0 && leftMs > 0) cancel = clock.after(leftMs, end);
+    else end();
   };
-  endIfComplete();
+  scheduleEnd();
   const done = (machine: string): void => {
-    waiting.delete(machine);
-    endIfComplete();
+    if (waiting.delete(machine)) scheduleEnd();
   };
   return { done, over };
 }
