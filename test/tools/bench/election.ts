@@ -1,10 +1,14 @@
 import { spawn } from "node:child_process";
 import { availableParallelism } from "node:os";
+import { setTimeout as sleep } from "node:timers/promises";
 import { type Cluster, unitFile } from "../rig/cluster.ts";
 import type { Machine } from "../rig/rig.ts";
 import type { Bed, Bench } from "./bench.ts";
 import { fences, untilRenewed } from "./lease-watch.ts";
 import { allReady } from "./site.ts";
+
+/** Members reopen their standby logins one at a time. Without this pause for each, a run would also measure the run before it. */
+const LOGIN_MS = 600;
 
 /** How the leader is lost, and whether its machine stays healthy. */
 const losses = {
@@ -44,6 +48,7 @@ export async function measureLeaderChanges(
     let fenced = 0;
     for (let run = 1; run <= runs; run++) {
       await allReady(cluster);
+      await sleep(cluster.rig.machines.length * LOGIN_MS);
       const leader = await cluster.leader();
       const healthy = cluster.rig.machines.filter((machine) => spared || machine !== leader);
       const before = healthy.map(fences);
