@@ -1,4 +1,4 @@
-import type { Outsider } from "../unit/side-effects.ts";
+import { loginServices, type Outsider } from "../unit/side-effects.ts";
 import type { LeaseParameters } from "./bound.ts";
 
 /**
@@ -11,7 +11,8 @@ export function outsideNote(outsiders: readonly Outsider[]): string | undefined 
   if (outsiders.length === 0) return undefined;
   const isOut = outsiders.some(({ isInSlice, pamServices }) => !isInSlice && !pamServices);
   const ways = outsiders.flatMap(({ container, isInSlice, pamServices }) => {
-    if (pamServices) return pamServices.map((service) => `pam=${encoded(service)}`);
+    // Such a unit may open sessions (see loginEnvironment), so its scripts may open those of any other kind.
+    if (pamServices) return [...pamServices, ...loginServices].map((service) => `pam=${encoded(service)}`);
     return container ? `${container.runtime}:${container.name}` : isInSlice ? "slice" : "?";
   });
   return [isOut ? "out" : "in", ...new Set(ways)].join(" ");
@@ -22,7 +23,8 @@ const encoded = (service: string): string => service.replace(/[^A-Za-z0-9_.-]/gu
 
 /**
  * The environment that keeps `su` in a script from opening a login session, which nothing would watch. pam_systemd skips the class
- * `none`; before systemd 258, logind rejects it with the same effect. Sessions that the unit file shows are fenced, and stay allowed.
+ * `none`; before systemd 258, logind rejects it, which PAM ignores for an optional module. If the unit file shows a login, the
+ * sessions are fenced instead.
  */
 export const loginEnvironment = (outsiders: readonly Outsider[]): string[] =>
   outsiders.some(({ pamServices }) => pamServices) ? [] : ["XDG_SESSION_CLASS=none"];

@@ -58,6 +58,8 @@ const logins = [
   },
 ];
 
+export const loginServices: readonly string[] = logins.flatMap(({ pamServices }) => pamServices);
+
 /** What a service's Exec lines and PAMName= start outside its cgroup, as far as the lines show it. Scripts are not read. */
 export function readOutsiders(ctx: ParseContext): readonly Outsider[] {
   const ofCommands = assignmentsIn(ctx, "Service")

@@ -77,9 +77,12 @@ test("commands that open a login session, and PAMName=, are outsiders", () => {
 
 test("a login session needs no reboot, unless it starts a container", () => {
   const noteOf = (line: string) => outsideNote(outsiders(line));
-  assert.is(noteOf("ExecStart=su app -c x"), "in pam=su pam=su-l");
-  assert.is(noteOf("PAMName=a b"), "in pam=a_b");
-  assert.is(noteOf("ExecStart=sudo -i docker run --name web nginx"), "out docker:web pam=sudo-i");
+  assert.is(noteOf("ExecStart=su app -c x"), "in pam=su pam=su-l pam=runuser-l pam=sudo-i");
+  assert.is(noteOf("PAMName=a b"), "in pam=a_b pam=su pam=su-l pam=runuser-l pam=sudo-i");
+  assert.is(
+    noteOf("ExecStart=sudo -i docker run --name web nginx"),
+    "out docker:web pam=sudo-i pam=su pam=su-l pam=runuser-l",
+  );
 });
 
 test.run();

@@ -70,7 +70,7 @@ export function createRenewals(context: LeaderContext): Renewals {
 export interface FirstRound {
   /** Call it when this machine was renewed, or cannot be now. */
   done(machine: string): void;
-  /** Resolves when `done` was called for every machine, or after the limit. */
+  /** Resolves when `done` was called for every machine, or when the remaining ones take too long. */
   readonly over: Promise<void>;
 }
 
