@@ -23,15 +23,12 @@ import {
 import { formatAddress } from "../core/raft/address.ts";
 import type { Clock } from "../util/clock.ts";
 import { FlotillaError } from "../util/error.ts";
+import { defaultKeyFiles, defaultKeyPaths } from "../util/ssh-keys.ts";
 import { readPem } from "../util/text-file.ts";
 import { type ListedMachine, operatorAddress } from "./cluster-file.ts";
 import { forEachMachine, type Run } from "./run.ts";
 
 // The operator's SSH logins to the machines: identities, certificates and host keys.
-
-const defaultKeyFiles = [".ssh/id_ed25519", ".ssh/id_ecdsa", ".ssh/id_rsa"];
-const defaultKeyPaths = (): string[] =>
-  defaultKeyFiles.map((name) => join(homedir(), name)).filter(existsSync);
 
 /** The key files of the command line and of the cluster file. */
 type NamedKeys = Readonly<Record<"given" | "listed", string | undefined>>;
@@ -92,7 +89,7 @@ export function operatorIdentities(
       },
     );
   throw new FlotillaError("identity-missing", "no SSH key found", {
-    hint: `add your key to ssh-agent, or name the private key with --ssh-identity-file or with identity under [ssh]; only ${defaultKeyFiles.map((name) => `~/${name}`).join(", ")} are tried by default, and ~/.ssh/config is not read`,
+    hint: `add your key to ssh-agent, or name the private key with --ssh-identity-file or with identity under [ssh]; only ${defaultKeyFiles.map((name) => `~/${name}`).join(", ")} are tried by default`,
   });
 }
 
@@ -110,6 +107,12 @@ function readIdentityFile(path: string): Extract<Identity, { kind: "key" }> {
     throw new FlotillaError("identity-missing", "cannot read the SSH key", { at: path, cause });
   }
 }
+
+/** Whether the identity of a login is the key in this file, or may be its certificate. */
+export const isFromKeyFile = (identity: Login["identity"], path: string): boolean =>
+  identity
+    ? identity.kind === "key" && identity.privateKey === readPem(path)
+    : existsSync(`${path}-cert.pub`);
 
 // ssh2 cannot log in with a certificate, so this login runs the system's ssh. It supports only commands, which is all that
 // bootstrap needs.
@@ -264,6 +267,8 @@ export interface Login {
   readonly machine: ListedMachine;
   readonly hostKey: string;
   readonly connection: Connection;
+  /** What the machine accepted; absent for a certificate. */
+  readonly identity?: Identity;
 }
 
 /**
@@ -322,7 +327,7 @@ async function logIn(run: Run, target: Target): Promise<Omit<Login, "machine">> 
     try {
       const connection = await connectSsh(await optionsFor(identity), accept);
       if (hostKey === undefined) throw new FlotillaError("internal", "the machine presented no host key");
-      return { hostKey, connection };
+      return { hostKey, connection, identity };
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
       if (error.code !== "machine-auth-failed" && error.code !== "identity-invalid")

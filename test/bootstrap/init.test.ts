@@ -102,7 +102,7 @@ testUnless(missing("ssh-keygen"))("a failed login names what the operator can ch
     return report.failures[0]?.hint ?? "";
   };
   try {
-    assert.match(await hintOf("host"), /USER@HOST.*\.ssh\/config.*AllowUsers/);
+    assert.match(await hintOf("host"), /USER@HOST.*--ssh-identity-file.*ssh-agent.*AllowUsers/);
     // Like root on a cloud image, the server admits the key and runs no command.
     assert.match(await hintOf("id_ed25519"), "USER@HOST");
     const dial = async () =>

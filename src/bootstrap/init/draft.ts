@@ -1,6 +1,7 @@
 import { isIP } from "node:net";
 import { FlotillaError } from "../../util/error.ts";
 import { contains } from "../firewall.ts";
+import type { Login } from "../login.ts";
 import type { Description } from "./description.ts";
 
 // Decides what the first cluster file says about the machines, and writes its text.
@@ -11,6 +12,7 @@ export interface FoundMachine extends Description {
   readonly user: string;
   readonly port: number;
   readonly hostKey: string;
+  readonly identity: Login["identity"];
 }
 
 export interface DraftMachine extends FoundMachine {

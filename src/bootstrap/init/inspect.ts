@@ -8,7 +8,7 @@ import { type DraftMachine, draftMachines } from "./draft.ts";
 
 /** Bootstrap's own hints refer to a cluster file, which does not exist yet. */
 const loginHints = {
-  "machine-auth-failed": `name the login as USER@HOST, add your public key to its authorized_keys file, or specify a key with --ssh-identity-file (~/.ssh/config is not read); ${rejectionHint}`,
+  "machine-auth-failed": `name the login as USER@HOST, add your public key to its authorized_keys file, or specify a key with --ssh-identity-file (a key with a passphrase must be in ssh-agent); ${rejectionHint}`,
   // Cloud images admit root's key, but only to print the name of their user.
   "login-failed":
     "name another login as USER@HOST, or check this user's password expiry, login shell and shell startup files",
@@ -16,7 +16,7 @@ const loginHints = {
     "if the machine was reinstalled, remove its old key with ssh-keygen -R; otherwise another host may be impersonating it",
 };
 const unreachable =
-  "name each machine as [USER@]HOST[:PORT], and add --jump if this host reaches it only through another; ~/.ssh/config applies only to the jump host";
+  "name each machine as [USER@]HOST[:PORT], and add --jump if this host reaches it only through another; ProxyCommand of ~/.ssh/config is not used";
 const directHints = { ...loginHints, "machine-unreachable": unreachable, "machine-silent": unreachable };
 
 /**
@@ -27,10 +27,17 @@ export function inspectForDraft(given: Run, application: Application): Promise<D
   const run: Run = { ...given, hints: given.jump ? loginHints : directHints };
   const { report } = run;
   return withLogins(run, async (logins) => {
-    const found = await forEachMachine(run, logins, async ({ machine, hostKey, connection }) => {
+    const found = await forEachMachine(run, logins, async ({ machine, hostKey, connection, identity }) => {
       const description = await describeMachine(connection);
       for (const warning of warningsOn(application, description)) report.warn(machine.name, warning);
-      return { ...description, host: machine.address, user: machine.user, port: machine.port, hostKey };
+      return {
+        ...description,
+        host: machine.address,
+        user: machine.user,
+        port: machine.port,
+        hostKey,
+        identity,
+      };
     });
     if (report.failures.length > 0) return undefined;
     const drafted = draftMachines(found);

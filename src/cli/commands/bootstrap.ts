@@ -129,7 +129,10 @@ longer fail over. See docs/guides/adopt-and-leave.md.`,
 
 function defineInit(command: Command): void {
   command
-    .argument("<host...>", "machine to log in to, as [USER@]HOST[:PORT] (default user: root)")
+    .argument(
+      "<host...>",
+      "machine to log in to, as [USER@]HOST[:PORT] (default user: from ~/.ssh/config, otherwise root)",
+    )
     .option("--jump <host>", "reach the machines through this SSH host, as [USER@]HOST[:PORT]")
     .option("-y, --yes", "accept the host keys of unknown machines")
     .option("--json", "print the result as JSON")

@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { homedir, tmpdir } from "node:os";
 import { join } from "node:path";
 import { FlotillaError } from "../../util/error.ts";
+import { defaultKeyPaths } from "../../util/ssh-keys.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
 import { onExit, usageError } from "../exit.ts";
 
@@ -55,6 +56,8 @@ export function sshArguments(
   const files = [...known, join(home, ".flotillactl", "known_hosts")];
   const config = join(directory, "config");
   const lines = Object.entries({ UserKnownHostsFile: files.map(inConfig).join(" "), ...defaults });
+  // A named key turns off ssh's default keys, which a jump host may need.
+  if (sshIdentityFile) for (const path of defaultKeyPaths()) lines.push(["IdentityFile", inConfig(path)]);
   writeFileSync(
     config,
     [

@@ -6,11 +6,13 @@ import { composeApplication, exampleApplication, packagesOn } from "../../bootst
 import { clusterNameOf, type DraftMachine, formatClusterFile } from "../../bootstrap/init/draft.ts";
 import { createFiles, excludeFromImages, isTaken } from "../../bootstrap/init/files.ts";
 import { inspectForDraft } from "../../bootstrap/init/inspect.ts";
+import { isFromKeyFile } from "../../bootstrap/login.ts";
 import { defaultStateDirectory, openStateDirectory } from "../../bootstrap/state-dir.ts";
 import { composeFileNames } from "../../features/containers/decisions/compose/names.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { readSettings } from "../../util/text-file.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
+import { type ConfiguredLogin, configuredLogin } from "../connection/ssh-config.ts";
 import { parseDestination } from "../connection/system-ssh.ts";
 import { usageError } from "../exit.ts";
 import { formatTable } from "../output/table.ts";
@@ -25,12 +27,28 @@ export interface InitOptions {
 
 const clusterFileName = "cluster.toml";
 
-/** The logins of the command line as a cluster file, whose machines are named as they were typed. @throws FlotillaError `usage` */
-function fileOfHosts(hosts: readonly string[], { jump }: InitOptions, global: GlobalOptions): ClusterFile {
+/** @throws FlotillaError `usage` */
+function resolveLogin(host: string, global: GlobalOptions): ConfiguredLogin {
   // The other errors repeat the argument.
-  if (hosts.some((host) => /:.*@/.test(host.replace(/^ssh:/, ""))))
+  if (/:.*@/.test(host.replace(/^ssh:/, "")))
     throw usageError("a login cannot include a password", "install your SSH key with ssh-copy-id USER@HOST");
-  const machine = hosts.map(parseDestination).map(({ host, user, port }, index) => ({
+  return configuredLogin(parseDestination(host), global);
+}
+
+/** The logins as a cluster file, whose machines are named as they were typed. @throws FlotillaError `usage` */
+function fileOfHosts(
+  hosts: readonly string[],
+  logins: readonly ConfiguredLogin[],
+  options: InitOptions,
+  global: GlobalOptions,
+): ClusterFile {
+  const [jump, otherJump] = new Set(logins.flatMap((login) => options.jump ?? login.jump ?? []));
+  if (otherJump !== undefined)
+    throw usageError(
+      `~/.ssh/config names different jump hosts, ${jump} and ${otherJump}`,
+      "name one that reaches all machines with --jump",
+    );
+  const machine = logins.map(({ host, user, port }, index) => ({
     name: `m${index}`,
     // A member needs an IP address, and only the machine can tell which.
     address: `0.0.${index >> 8}.${index & 255}`,
@@ -41,7 +59,7 @@ function fileOfHosts(hosts: readonly string[], { jump }: InitOptions, global: Gl
   }));
   const written = {
     name: clusterNameOf(basename(resolve())),
-    ssh: { user: global.sshUsername, identity: identityOf(global), jump },
+    ssh: { user: global.sshUsername, identity: identityOf(global.sshIdentityFile), jump },
     machine,
   };
   let file: ClusterFile;
@@ -54,7 +72,7 @@ function fileOfHosts(hosts: readonly string[], { jump }: InitOptions, global: Gl
         /machine\[(\d+)\]\.(\w+):/g,
         (_, index, key) => `the ${key === "user" ? key : "host"} in ${hosts[index]}`,
       )
-      .replace("ssh.jump:", "--jump")
+      .replace("ssh.jump:", options.jump ? "--jump" : "without --jump, ProxyJump of ~/.ssh/config")
       .replace("ssh.user:", "--ssh-username");
     throw usageError(message, "name each machine as [USER@]HOST[:PORT]");
   }
@@ -74,9 +92,9 @@ function refuseExisting(path: string, hint: string): void {
   if (isTaken(path)) throw new FlotillaError("file-exists", `${path} already exists`, { hint });
 }
 
-/** The key of --ssh-identity-file, so that the file also works for a colleague whose key has the same name. */
-function identityOf({ sshIdentityFile }: GlobalOptions): string | undefined {
-  const path = sshIdentityFile && resolvePath(".", sshIdentityFile);
+/** The path of a key, in a form that also works for a colleague whose key has the same name. */
+function identityOf(keyFile: string | undefined): string | undefined {
+  const path = keyFile && resolvePath(".", keyFile);
   return path?.startsWith(`${homedir()}/`) ? `~${path.slice(homedir().length)}` : path;
 }
 
@@ -97,7 +115,8 @@ export async function runInit(
   options: InitOptions,
   global: GlobalOptions,
 ): Promise<void> {
-  const file = fileOfHosts(hosts, options, global);
+  const logins = hosts.map((host) => resolveLogin(host, global));
+  const file = fileOfHosts(hosts, logins, options, global);
   refuseExisting(
     clusterFileName,
     "to add a machine, add a [[machine]] table to it, and run flotillactl bootstrap cluster.toml",
@@ -110,7 +129,12 @@ export async function runInit(
   const statePath = defaultStateDirectory(clusterFileName, file);
   // The host keys go into the cluster file, so the state directory is not written.
   const state = openStateDirectory(statePath, file.name, true);
-  const how = { ...options, global, isQuiet: options.json ?? false };
+  const keyFile = global.sshIdentityFile ?? logins.find((login) => login.keyFile)?.keyFile;
+  const how = {
+    ...options,
+    global: { ...global, ...(keyFile && { sshIdentityFile: keyFile }) },
+    isQuiet: options.json ?? false,
+  };
   const { machines, report } = await withMachines(file, state, how, async (run) => {
     const machines = await inspectForDraft(run, application);
     run.signal.throwIfAborted();
@@ -129,10 +153,14 @@ export async function runInit(
     );
   }
 
+  // With an identity in the file, bootstrap tries no other key. A key of `Host *` may not be the one that was accepted.
+  const isKeyUsed =
+    keyFile !== undefined &&
+    machines.every(({ identity }) => isFromKeyFile(identity, resolvePath(".", keyFile)));
   const text = formatClusterFile({
     name: file.name,
-    identity: identityOf(global),
-    jump: options.jump,
+    identity: identityOf(isKeyUsed ? keyFile : global.sshIdentityFile),
+    jump: file.jump,
     machines,
     packagesOf: (machine) => packagesOn(application, machine),
   });

@@ -19,6 +19,20 @@ test("init writes nothing unless it can use every machine", async () => {
   assert.equal(readdirSync(reader.home), before);
 });
 
+test("init takes the logins from ~/.ssh/config, and records its key only if that was accepted", async () => {
+  const initWith = (key, environment) => `mkdir -p .ssh alias; trap 'rm -r ~/.ssh ~/alias' EXIT; cd alias
+    cp ${rig.keyFile} ~/.ssh/work; ssh-keygen -q -N '' -t ed25519 -f ~/.ssh/unrelated
+    printf '%s\\n' 'Host db' 'HostName 192.0.2.11' 'User ops' 'IdentityFile ~/.ssh/${key}' >~/.ssh/config
+    ${environment} flotillactl init db --yes; ${environment} flotillactl bootstrap cluster.toml --dry-run; cat cluster.toml`;
+  const login = 'user = "ops"\\nport = 22\\n';
+  await reader.run({
+    at: "its key",
+    text: initWith("work", "SSH_AUTH_SOCK="),
+    expect: `${login}identity = "~/.ssh/work"`,
+  });
+  await reader.run({ at: "the agent", text: initWith("unrelated", ""), expect: `${login}\\n` });
+});
+
 test("the commands of guides/install.md work as written, and the grown cluster survives a power cut", async () => {
   await reader.follow(stepsOfPage("guides/install.md"));
   await refused("flotillactl init 192.0.2.12 --yes", "cluster.toml already exists");

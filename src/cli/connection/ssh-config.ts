@@ -1,0 +1,56 @@
+import { spawnSync } from "node:child_process";
+import { existsSync } from "node:fs";
+import { homedir } from "node:os";
+import type { GlobalOptions } from "../arguments/global-options.ts";
+import { usageError } from "../exit.ts";
+import { type Destination, notStarted, ownDirectory, sshArguments } from "./system-ssh.ts";
+
+export interface ConfiguredLogin extends Destination {
+  readonly jump?: string | undefined;
+  /** The first private key that the configuration names and that exists. */
+  readonly keyFile?: string | undefined;
+}
+
+/**
+ * Completes a destination from ssh's configuration, with root as the default user.
+ * @throws FlotillaError `usage`, `ssh-missing`
+ */
+export function configuredLogin(destination: Destination, options: GlobalOptions): ConfiguredLogin {
+  // Any IdentityFile keeps ssh from listing its default keys.
+  const args = sshArguments(options, destination, { User: "root", IdentityFile: "none" }, ownDirectory());
+  const { error, status, stdout, stderr } = spawnSync("ssh", ["-G", "-T", ...args], { encoding: "utf8" });
+  // A direct login needs no ssh.
+  if (error && "code" in error && error.code === "ENOENT") return destination;
+  if (error) throw notStarted(error);
+  if (status !== 0)
+    throw usageError(
+      `ssh cannot use ${destination.host}: ${stderr.trim()}`,
+      "correct the name, or ~/.ssh/config",
+    );
+  const values = (key: string): string[] =>
+    stdout.split("\n").flatMap((line) => (line.startsWith(`${key} `) ? line.slice(key.length + 1) : []));
+  const [[host = destination.host], [user], [port]] = [values("hostname"), values("user"), values("port")];
+  // ssh -G leaves these tokens as they are.
+  const tokens: Readonly<Record<string, string | undefined>> = {
+    "%": "%",
+    d: homedir(),
+    h: host,
+    n: destination.host,
+    p: port,
+    r: user,
+  };
+  const expand = (text: string): string =>
+    text
+      .replace(/^~(?=\/)/, "%d")
+      .replace(/%(.)|\$\{(\w+)\}/g, (all, token, name) => (token ? tokens[token] : process.env[name]) ?? all);
+  return {
+    host,
+    user,
+    port: Number(port),
+    jump: values("proxyjump").map(expand)[0],
+    keyFile: values("identityfile")
+      .map(expand)
+      // A public key only selects a key of the agent.
+      .find((path) => path !== "none" && !path.endsWith(".pub") && existsSync(path)),
+  };
+}
