@@ -217,8 +217,8 @@ function masterOptions(
 const expectedHostKey = async (run: Run, machine: ListedMachine): Promise<string | undefined> =>
   machine.hostKey ??
   run.state.hostKey(placeOf(machine)) ??
-  (run.knownHostsFile === undefined ? undefined : await knownHostKey(machine, ["-f", run.knownHostsFile])) ??
-  (await knownHostKey(machine, []));
+  (run.knownHostsFile === undefined ? undefined : await knownHostKey(machine, run.knownHostsFile)) ??
+  (await knownHostKey(machine, join(homedir(), ".ssh/known_hosts")));
 
 /** Pins the key that a machine has shown. Asks first if the key was not expected, and reports a refusal. */
 async function trustHostKey(
@@ -238,7 +238,7 @@ async function trustHostKey(
   if (!isExpected && !run.isDry && !(await run.confirm(question))) {
     report.fail(machine.name, {
       message: `host key ${fingerprint} was not confirmed`,
-      hint: "compare it with the output of `ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub` on the machine, then use --yes or set host_key in cluster.toml",
+      hint: "compare it with the output of `ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub` on the machine, then use --yes or add it to ~/.ssh/known_hosts",
     });
     return false;
   }
@@ -250,11 +250,11 @@ async function trustHostKey(
 const placeOf = ({ address, port }: ListedMachine): string => `${address}:${port}`;
 
 /** The strongest key for the machine in the operator's known_hosts. ssh-keygen can also read hashed lines. */
-async function knownHostKey(machine: ListedMachine, options: readonly string[]): Promise<string | undefined> {
+async function knownHostKey(machine: ListedMachine, file: string): Promise<string | undefined> {
   const [address, port] = [operatorAddress(machine), machine.port];
   const host = port === 22 ? address : `[${address}]:${port}`;
   // ssh-keygen fails if there is no key. It may also be missing.
-  const found = await promisify(execFile)("ssh-keygen", ["-F", host, ...options]).catch(() => undefined);
+  const found = await promisify(execFile)("ssh-keygen", ["-F", host, "-f", file]).catch(() => undefined);
   const lines = (found?.stdout ?? "").split("\n").filter((line) => /^[^#@\s]\S* \S+ \S+/.test(line));
   const keys = lines.map((line) => line.split(" ").slice(1, 3).join(" "));
   const order: readonly string[] = [...hostKeyPreference(undefined), "ssh-rsa"];

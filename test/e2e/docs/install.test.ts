@@ -21,9 +21,9 @@ test("init writes nothing unless it can use every machine", async () => {
 
 test("init takes the logins from ~/.ssh/config, and records its key only if that was accepted", async () => {
   const initWith = (key, environment) => `mkdir -p .ssh alias; trap 'rm -r ~/.ssh ~/alias' EXIT; cd alias
-    cp ${rig.keyFile} ~/.ssh/work; ssh-keygen -q -N '' -t ed25519 -f ~/.ssh/unrelated
+    cp ${rig.knownHostsFile} ~/.ssh/known_hosts; cp ${rig.keyFile} ~/.ssh/work; ssh-keygen -q -N '' -t ed25519 -f ~/.ssh/unrelated
     printf '%s\\n' 'Host db' 'HostName 192.0.2.11' 'User ops' 'IdentityFile ~/.ssh/${key}' >~/.ssh/config
-    ${environment} flotillactl init db --yes; ${environment} flotillactl bootstrap cluster.toml --dry-run; cat cluster.toml`;
+    ${environment} flotillactl init db; ${environment} flotillactl bootstrap cluster.toml --dry-run; cat cluster.toml`;
   const login = 'user = "ops"\\nport = 22\\n';
   await reader.run({
     at: "its key",
