@@ -20,7 +20,11 @@ function bootstrap(port: number, ...options: readonly string[]) {
   const file = join(home, "cluster.toml");
   const listed = `[[machine]]\naddress = "127.0.0.1"\nport = ${port}\nname = "m1"\nmember = true\n`;
   writeFileSync(file, `name = "harbour"\n[ssh]\nidentity = "${join(home, "id")}"\n${listed}`);
-  const args = ["--import", "tsx", "src/cli/main.ts", "bootstrap", file, ...options];
+  return run("bootstrap", file, ...options);
+}
+
+function run(...words: readonly string[]) {
+  const args = ["--import", "tsx", "src/cli/main.ts", ...words];
   const child = spawn(process.execPath, args, { env: { ...process.env, HOME: home } });
   let said = "";
   child.stderr.on("data", (chunk) => (said += chunk));
@@ -52,6 +56,18 @@ test("the first Ctrl-C is answered at once", async () => {
     for (const socket of sockets) socket.destroy();
     silent.close();
   }
+});
+
+test("many machines at once draw no warning from Node.js", async () => {
+  const file = join(home, "many.toml");
+  const machines = Array.from(
+    { length: 15 },
+    (_, n) => `[[machine]]\naddress = "127.0.0.${n + 1}"\nport = 1\nname = "m${n}"\nmember = ${n === 0}\n`,
+  );
+  writeFileSync(file, `name = "many"\n[ssh]\nidentity = "${join(home, "id")}"\n${machines.join("")}`);
+  const { said } = await run("bootstrap", file, "--dry-run").ended;
+  assert.is(said.split("cannot reach the machine").length, 16, said);
+  assert.not.match(said, "MaxListenersExceededWarning");
 });
 
 test("a host key in --known-hosts-file is the expected one", async () => {

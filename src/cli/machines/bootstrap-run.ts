@@ -1,3 +1,4 @@
+import { setMaxListeners } from "node:events";
 import { join } from "node:path";
 import { readBackup } from "../../api/client/backup-file.ts";
 import { formatEndpoint } from "../../api/client/endpoint.ts";
@@ -101,6 +102,8 @@ export async function withMachines<Result>(
   };
   for (const name of ["SIGINT", "SIGTERM"] as const) process.once(name, interrupt);
   const { signal } = interruption;
+  // Every machine adds a listener.
+  setMaxListeners(0, signal);
   const ask = async (question: string) => (await confirm(question, signal)) || false;
   try {
     const restore = options.restore === undefined ? undefined : readBackup(options.restore);
