@@ -18,6 +18,7 @@ import {
   type Identity,
   pinnedHostKey,
   rejectionHint,
+  silenceLimitMs,
   type Target,
 } from "../core/machine/ssh/ssh.ts";
 import { formatAddress } from "../core/raft/address.ts";
@@ -298,20 +299,17 @@ export async function withLogins<Result>(
   }
 }
 
-/** Long, because a machine may be busy or far away. */
-const silenceMs = 20_000;
-
 /** Tries the operator's certificates, and then the keys one after another. Without a host key in `target`, any key is accepted. */
 async function logIn(run: Run, target: Target): Promise<Omit<Login, "machine">> {
   const { identities, certificates, jump, clock, signal } = run;
   const optionsFor = async (identity: Identity): Promise<ConnectOptions> => {
     const stream = await jump?.dial({ kind: "http", host: target.address, port: target.port });
-    return { target, identity, stream, clock, signal, silenceMs };
+    return { target, identity, stream, clock, signal };
   };
   let refusal: unknown;
   if (certificates) {
     const hostKey = target.hostKey ?? (await probeMachine(await optionsFor(identities[0]))).hostKey;
-    const how = { certificates, proxyCommand: jump?.proxyCommand, clock, signal, silenceMs };
+    const how = { certificates, proxyCommand: jump?.proxyCommand, clock, signal, silenceMs: silenceLimitMs };
     try {
       return { hostKey, connection: await logInByCertificate({ ...how, target: { ...target, hostKey } }) };
     } catch (error) {

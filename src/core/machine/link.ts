@@ -13,7 +13,7 @@ import { loginFailure, openBusChannel, openCommand, openSftp, tailOf } from "./s
 import { dropKeys } from "./ssh/keys.ts";
 import { asRoot } from "./ssh/shell.ts";
 import type { Identity, Target } from "./ssh/ssh.ts";
-import { type Connection, connectLimitMs, connectSsh, pinnedHostKey, silenceLimitMs } from "./ssh/ssh.ts";
+import { type Connection, connectLimitMs, connectSsh, pinnedHostKey } from "./ssh/ssh.ts";
 import { delayShutdown, type Shutdown, shutdownUnit, withSystemState } from "./systemd/shutdown.ts";
 import { openSystemd, type Systemd } from "./systemd/systemd.ts";
 import { advanceStamp } from "./systemd/timer-stamp.ts";
@@ -58,6 +58,9 @@ interface MachineOptions {
   readonly patienceMs?: number;
 }
 
+/** A leader must soon notice a machine that has stopped responding. In milliseconds. */
+const SILENCE_MS = 2_000;
+
 /** Connects and registers. Rejects with "host-key-changed", "machine-...", "session-...", "timeout", "aborted". */
 export async function connectMachine(options: MachineOptions): Promise<MachineLink> {
   const { target, clock, log, signal, patienceMs = 0 } = options;
@@ -66,7 +69,7 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
   const limitMs = Math.max(connectLimitMs, patienceMs);
   const connection = login ?? (await connectSsh({ ...options, limitMs }, pinnedHostKey(target)));
   const { at, life } = connection;
-  connection.limitSilence(Math.max(silenceLimitMs, patienceMs));
+  connection.limitSilence(Math.max(SILENCE_MS, patienceMs));
   const abort = () => life.end(new FlotillaError("aborted", "the connection attempt was aborted", { at }));
   signal?.addEventListener("abort", abort);
   try {

@@ -37,8 +37,6 @@ const TURN_MS = 1_000;
 const REPLACE_MS = 1_000;
 /** Pause after a failure, because sshd blocks an address that fails too often. In milliseconds. */
 const RETRY_MS = 15_000;
-/** An unused login needs a sign of life only now and then. In milliseconds. */
-const SILENCE_MS = 20_000;
 /** The age at which a login is replaced. It grows with the cluster, so that logins take about 1% of a core. */
 const renewalMs = (machines: number): number => Math.max(60_000, machines * 3_000);
 /** One failure may be a restart of sshd. */
@@ -94,7 +92,7 @@ export function createLogins(
     const target = entry.machine;
     entry.dueMs = Number.POSITIVE_INFINITY;
     try {
-      const options = { target, identity, clock, silenceMs: SILENCE_MS };
+      const options = { target, identity, clock };
       const connection = await budget.attempt(target, () => connect(options, pinnedHostKey(target)));
       if (entries.get(keyOf(target)) !== entry) return leave(connection);
       const former = entry.connection;

@@ -28,15 +28,15 @@ export interface ConnectOptions {
   readonly signal?: AbortSignal | undefined;
   /** For TCP, key exchange and authentication together. */
   readonly limitMs?: number;
-  /** The connection ends after this long a silence. A leader has to notice it soon. */
+  /** The connection ends after this long a silence. */
   readonly silenceMs?: number;
   /** Counts and paces the connection. Only members have one. */
   readonly budget?: Budget | undefined;
 }
 
 export const connectLimitMs = 5_000;
-/** The default for `silenceMs`. */
-export const silenceLimitMs = 2_000;
+/** The default for `silenceMs`. It is long, because a machine may be busy or far away. */
+export const silenceLimitMs = 20_000;
 
 /**
  * Connects and authenticates. `accept` checks the host key, and returns an error to reject it. Rejects with

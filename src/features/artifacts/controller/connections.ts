@@ -20,7 +20,6 @@ import { type ArtifactStore, openArtifactStore, PIECE_BYTES } from "../scripts/s
 const IDLE_MS = 3_000;
 /** Enough to verify or unpack some gigabytes. */
 const COMMAND_MS = 900_000;
-const SILENCE_MS = 15_000;
 /** A machine whose disk hangs delays the other machines of an upload for this long. */
 const STALL_MS = 120_000;
 /** A stream holds its SSH session for long. One session is left for pieces, and one for other commands. */
@@ -48,10 +47,7 @@ export function createArtifactStores(
 ): (target: Target) => ArtifactStore {
   const open = new Map<string, Shared>();
   const connect = (target: Target, key: string): Shared => {
-    const connection = connectSsh(
-      { target, identity, clock, budget, silenceMs: SILENCE_MS },
-      pinnedHostKey(target),
-    );
+    const connection = connectSsh({ target, identity, clock, budget }, pinnedHostKey(target));
     const forget = (): void => void open.delete(key);
     void connection.then(({ life }) => life.onEnd(forget), forget);
     return { connection, users: new Set(), inTurn: limitConcurrency(1), cancelClose: () => {} };

@@ -1,9 +1,12 @@
 import { once } from "node:events";
-import { createServer } from "node:net";
+import { readFileSync } from "node:fs";
+import { connect, createServer } from "node:net";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connectSsh } from "../../../../src/core/machine/ssh/ssh.ts";
 import { systemClock } from "../../../../src/util/clock.ts";
+import { sshServer } from "../../../cli/ssh-server.ts";
+import { createVirtualClock } from "../../../tools/sim/clock.ts";
 
 test("an sshd that shuts this address out for a while is named as the cause", async () => {
   const sshd = createServer((socket) => socket.on("error", () => {}).end("Not allowed at this time\r\n"));
@@ -27,6 +30,25 @@ test("a refused connection names rate limits as a cause", async () => {
   const identity = { kind: "agent", socket: "/nonexistent" } as const;
   const problem = await connectSsh({ target, identity, clock: systemClock }, () => undefined).catch((e) => e);
   assert.match(problem.hint ?? "", "ufw limit");
+});
+
+test("a connection outlasts a machine that is busy for 10 s, but not one that is gone", async () => {
+  const server = await sshServer();
+  const stream = connect(server.port, "127.0.0.1");
+  try {
+    const clock = createVirtualClock();
+    const target = { address: "127.0.0.1", port: server.port, user: "root", hostKey: undefined };
+    const identity = { kind: "key", privateKey: readFileSync(server.identity, "utf8") } as const;
+    const { life } = await connectSsh({ target, identity, stream, clock }, () => undefined);
+    stream.pause();
+    await clock.advance(10_000);
+    assert.is(life.reason, undefined);
+    await clock.advance(20_000);
+    assert.is(life.reason?.code, "machine-silent");
+  } finally {
+    stream.destroy();
+    server.end();
+  }
 });
 
 test.run();
