@@ -191,8 +191,8 @@ const options: readonly FlotillaOption[] = [
       "A role that the unit has while this check succeeds. The check works like HealthCheck= and runs " +
       "every 0.5 s. In the cluster's DNS, master.redis.flotilla and redis-master.flotilla resolve to the " +
       "instances of redis@.service with the role master. A redis: check supports the roles master and " +
-      "replica, using the ROLE command. If several instances report master, only the most recently " +
-      "promoted instance is published; for other roles, all instances are. An instance that has not " +
+      "replica, using the ROLE command. If several instances report master, primary, leader or active, " +
+      "only the most recently promoted one is published; for other roles, all are. An instance that has not " +
       "responded for 2 s loses the role. Cannot be combined with Global=.",
     isCommand,
     read: (ctx) => ({ roles: readRoles(ctx) }),

@@ -201,8 +201,8 @@ const options: readonly FlotillaOption[] = [
     meaning:
       "For a service with data on a local disk: the longest period of writes that a failover may lose " +
       "(RPO). If the latest snapshot is older, the service waits for its machine or for flotillactl data " +
-      "accept-loss. 0 allows no loss. Default: MaxDataLoss= of the backup unit, or else its " +
-      "BackupMaxAge=, or else no limit.",
+      "accept-loss. 0 allows no loss. Default: with Data=, see DataInterval=; otherwise MaxDataLoss= " +
+      "of the backup unit, or else its BackupMaxAge=, or else no limit.",
     read: (ctx) => ({
       maxDataLossMs: readOption(ctx, "MaxDataLoss", (text) =>
         text === "infinity" ? Number.POSITIVE_INFINITY : parseTimeSpan(text),
