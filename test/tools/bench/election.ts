@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Cluster, unitFile } from "../rig/cluster.ts";
 import type { Machine } from "../rig/rig.ts";
 import type { Bed, Bench } from "./bench.ts";
-import { fences, untilRenewed } from "./lease-watch.ts";
+import { untilRenewed, watchFencing } from "./lease-watch.ts";
 import { allReady } from "./site.ts";
 
 /** Members reopen their standby logins one at a time. Without this pause for each, a run would also measure the run before it. */
@@ -51,7 +51,7 @@ export async function measureLeaderChanges(
       await sleep(cluster.rig.machines.length * LOGIN_MS);
       const leader = await cluster.leader();
       const healthy = cluster.rig.machines.filter((machine) => spared || machine !== leader);
-      const before = healthy.map(fences);
+      const fencings = healthy.map(watchFencing);
       const renewals = healthy.map(untilRenewed);
       const startMs = performance.now();
       await lose(leader, cluster);
@@ -59,7 +59,7 @@ export async function measureLeaderChanges(
       registered?.push(...first.map(({ registeredAtMs }) => registeredAtMs - startMs));
       renewed?.push(...first.map(({ renewedAtMs }) => renewedAtMs - startMs));
       left?.push(...first.map(({ leftMs }) => leftMs));
-      fenced += healthy.filter((machine, n) => fences(machine) !== before[n]).length;
+      fenced += fencings.filter((hasFenced) => hasFenced()).length;
       const least = Math.min(...first.map(({ leftMs }) => leftMs));
       say(`${run}/${runs}: ${name}${condition}: ${Math.round(least)} ms left at least`);
       if (!leader.isRunning()) await leader.boot();

@@ -1,4 +1,4 @@
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { initPid } from "../rig/power.ts";
 import type { Machine } from "../rig/rig.ts";
@@ -13,19 +13,28 @@ export interface FirstRenewal {
 }
 
 const LOOK_EVERY_MS = 3;
+/** All machines are watched at once during a leader change, when they need the host's processors most. */
+const LOOK_AT_ALL_EVERY_MS = 20;
+const RENEWAL_LIMIT_MS = 120_000;
 
 /** Looks into a machine from the host, so that the machine has no work by it. */
 export async function untilRenewed(machine: Machine): Promise<FirstRenewal> {
   const look = createLook(machine);
   const epoch = () => look("epoch").split(" ")[1];
   const first = epoch();
+  const endMs = performance.now() + RENEWAL_LIMIT_MS;
+  const pause = async () => {
+    if (performance.now() > endMs)
+      throw new Error(`no new leader renewed the lease of ${machine.name} within ${RENEWAL_LIMIT_MS} ms`);
+    await sleep(systemClock, LOOK_AT_ALL_EVERY_MS);
+  };
   let deadline = look("deadline");
   while (epoch() === first) {
     deadline = look("deadline");
-    await sleep(systemClock, LOOK_EVERY_MS);
+    await pause();
   }
   const registeredAtMs = performance.now();
-  while (look("deadline") === deadline) await sleep(systemClock, LOOK_EVERY_MS);
+  while (look("deadline") === deadline) await pause();
   return { registeredAtMs, renewedAtMs: performance.now(), leftMs: Number(deadline) * 10 - bootTimeMs() };
 }
 
@@ -63,19 +72,24 @@ export async function fencingMs(machine: Machine, isFenced: () => boolean): Prom
   return bootTimeMs() - Number(deadline) * 10;
 }
 
-/** How often the machine's guards have fenced. */
-export const fences = (machine: Machine): number =>
-  readRun(initPid(machine.directory), "fenced").split("\n").filter(Boolean).length;
+/** Returns a function that tells whether the machine has fenced since this call. A guard's last resort is a reboot. */
+export function watchFencing({ directory }: Machine): () => boolean {
+  const pid = initPid(directory);
+  const before = readRun(pid, "fenced");
+  return () => initPid(directory) !== pid || readRun(pid, "fenced") !== before;
+}
 
 /** What was read last stands for a file that is just being written. */
 function createLook(machine: Machine): (file: string) => string {
   const known = new Map<string, string>();
   // Finding it for each look would take a sixth of a processor from the machines.
-  const pid = initPid(machine.directory);
+  let pid = initPid(machine.directory);
   return (file) => {
-    const text = readRun(pid, file) || (known.get(file) ?? "");
-    known.set(file, text);
-    return text;
+    const text = readRun(pid, file);
+    if (text !== "") known.set(file, text);
+    // A reboot gives the machine a new init process.
+    else if (!existsSync(`/proc/${pid}`)) pid = initPid(machine.directory);
+    return known.get(file) ?? "";
   };
 }
 
