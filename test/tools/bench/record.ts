@@ -9,15 +9,26 @@ import { fileURLToPath } from "node:url";
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const PAGE = `${ROOT}docs/reference/benchmarks.md`;
 const BLOCK = /^```console\n\$ (.+)\n[\s\S]*?^```$/gm;
+const HOST = /^Measured with .*$/m;
 const IDLE_SHARE = 0.85;
 const IDLE_SAMPLES = 30;
 
-export const commandsOf = (page: string): string[] => [...page.matchAll(BLOCK)].map(([, command]) => command);
+const commandsOf = (page: string): string[] => [...page.matchAll(BLOCK)].map(([, command]) => command);
 
 export const withOutput = (page: string, command: string, output: string): string =>
   page.replace(BLOCK, (block, found) =>
     found === command ? `\`\`\`console\n$ ${command}\n${output.trim()}\n\`\`\`` : block,
   );
+
+/** The commands that contain one of `words`, or all. The page names one version and one host for all its figures. */
+export function chooseCommands(page: string, words: readonly string[], host: string): string[] {
+  if (words.length === 0) return commandsOf(page);
+  if (HOST.exec(page)?.[0] !== host)
+    throw new Error("the other figures are from another version or processor; record all of them");
+  const commands = commandsOf(page).filter((command) => words.some((word) => command.includes(word)));
+  if (commands.length === 0) throw new Error(`no command of ${PAGE} contains ${words.join(" or ")}`);
+  return commands;
+}
 
 /** The load average would remember the previous benchmark for minutes. */
 async function becomesIdle(): Promise<boolean> {
@@ -37,10 +48,7 @@ function describeHost(): string {
 
 /** Records the commands that contain one of `words`, or all. Returns those that failed; their figures stay. */
 export async function record(words: readonly string[], say: (line: string) => void): Promise<string[]> {
-  const commands = commandsOf(readFileSync(PAGE, "utf8")).filter(
-    (command) => words.length === 0 || words.some((word) => command.includes(word)),
-  );
-  if (commands.length === 0) throw new Error(`no command of ${PAGE} contains ${words.join(" or ")}`);
+  const commands = chooseCommands(readFileSync(PAGE, "utf8"), words, describeHost());
   const failed: string[] = [];
   for (const [index, command] of commands.entries()) {
     if (!(await becomesIdle())) throw new Error(`the host is not idle; stopped before: ${command}`);
@@ -55,7 +63,7 @@ export async function record(words: readonly string[], say: (line: string) => vo
     if (status !== 0 || stdout.trim() === "") failed.push(command);
     else {
       const page = withOutput(readFileSync(PAGE, "utf8"), command, stdout);
-      writeFileSync(PAGE, page.replace(/^Measured with .*$/m, describeHost()));
+      writeFileSync(PAGE, page.replace(HOST, describeHost()));
     }
   }
   return failed;
