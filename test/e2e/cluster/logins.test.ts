@@ -65,7 +65,8 @@ test("logins that would fail are a problem while services run, until they are re
   const started = await startOf(m2, "app.service");
   await m1.exec("sed", "-i", "1i echo Account closed; exit 0", "/root/.bashrc");
   await m2.exec("sh", "-c", "usermod -p '$6$a$b' root; chage -d 1 -M 90 root");
-  await m3.exec("mv", "/root/.ssh", "/root/.ssh.away");
+  // Not the directory, which the leader creates again if this machine holds a standby.
+  await m3.exec("mv", "/root/.ssh/authorized_keys", "/root/keys");
   const causes = [
     /m1 from .*Account closed/,
     /m2 from .*password has expired/,
@@ -80,7 +81,7 @@ test("logins that would fail are a problem while services run, until they are re
   for (const cause of causes) assert.match(stdout, cause);
   await m1.exec("sed", "-i", "1d", "/root/.bashrc");
   await m2.exec("chage", "-M", "-1", "root");
-  await m3.exec("mv", "/root/.ssh.away", "/root/.ssh");
+  await m3.exec("mv", "/root/keys", "/root/.ssh/authorized_keys");
   await waitUntil(60_000, "none is reported", async () => !/could not log in/.test(await status()));
   assert.is(await startOf(m2, "app.service"), started);
 });
