@@ -69,11 +69,15 @@ async function dialBy(host: string, options: GlobalOptions, signal: AbortSignal)
   return tunnelDial(host, options, signal);
 }
 
-/** Aborted by the first Ctrl-C. A second one ends the process at once, in case the first one does not help. */
-function createInterruption(): AbortController {
+/**
+ * Aborted by the first Ctrl-C, with the reason that `onInterrupt` returns. A second one ends the process at once, in case the first
+ * one does not help.
+ */
+export function createInterruption(onInterrupt?: () => Error): AbortController {
   const controller = new AbortController();
-  for (const name of ["SIGINT", "SIGTERM"] as const) process.once(name, () => controller.abort());
-  // Every open request adds a listener, and there may be one for each unit.
+  for (const name of ["SIGINT", "SIGTERM"] as const)
+    process.once(name, () => controller.abort(onInterrupt?.()));
+  // Every open request adds a listener, and there may be one for each unit or machine.
   setMaxListeners(0, controller.signal);
   return controller;
 }

@@ -1,4 +1,3 @@
-import { setMaxListeners } from "node:events";
 import { join } from "node:path";
 import { readBackup } from "../../api/client/backup-file.ts";
 import { formatEndpoint } from "../../api/client/endpoint.ts";
@@ -29,6 +28,7 @@ import { findPassphrase } from "../connection/passphrase.ts";
 import { openJump } from "../connection/tunnel.ts";
 import { formatTable } from "../output/table.ts";
 import { confirm, showProgress, tell } from "../output/terminal.ts";
+import { createInterruption } from "../session.ts";
 import { formatId } from "./names.ts";
 
 export interface BootstrapOptions {
@@ -93,17 +93,10 @@ export async function withMachines<Result>(
   const width = Math.max(...file.machines.map(({ name }) => name.length), "cluster".length);
   const say = options.isQuiet ? () => {} : tell;
   const report = createReport(say, width);
-  const interruption = new AbortController();
-  const interrupt = () => {
+  const { signal } = createInterruption(() => {
     tell("Stopping after the current steps; press Ctrl-C again to stop immediately");
-    interruption.abort(
-      new FlotillaError("interrupted", "interrupted", { hint: "run the command again to resume" }),
-    );
-  };
-  for (const name of ["SIGINT", "SIGTERM"] as const) process.once(name, interrupt);
-  const { signal } = interruption;
-  // Every machine adds a listener.
-  setMaxListeners(0, signal);
+    return new FlotillaError("interrupted", "interrupted", { hint: "run the command again to resume" });
+  });
   const ask = async (question: string) => (await confirm(question, signal)) || false;
   try {
     const restore = options.restore === undefined ? undefined : readBackup(options.restore);
