@@ -1,6 +1,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { initPid } from "../rig/power.ts";
+import { waitUntil } from "../rig/process.ts";
 import type { Machine } from "../rig/rig.ts";
 
 /** The first renewal by another leader. */
@@ -13,28 +14,23 @@ export interface FirstRenewal {
 }
 
 const LOOK_EVERY_MS = 3;
-/** All machines are watched at once during a leader change, when they need the host's processors most. */
-const LOOK_AT_ALL_EVERY_MS = 20;
 const RENEWAL_LIMIT_MS = 120_000;
 
-/** Looks into a machine from the host, so that the machine has no work by it. */
+/** Looks into a machine from the host. Polling faster would take processor time from the leader change, because all are watched at once. */
 export async function untilRenewed(machine: Machine): Promise<FirstRenewal> {
   const look = createLook(machine);
   const epoch = () => look("epoch").split(" ")[1];
   const first = epoch();
-  const endMs = performance.now() + RENEWAL_LIMIT_MS;
-  const pause = async () => {
-    if (performance.now() > endMs)
-      throw new Error(`no new leader renewed the lease of ${machine.name} within ${RENEWAL_LIMIT_MS} ms`);
-    await sleep(systemClock, LOOK_AT_ALL_EVERY_MS);
-  };
   let deadline = look("deadline");
-  while (epoch() === first) {
-    deadline = look("deadline");
-    await pause();
-  }
-  const registeredAtMs = performance.now();
-  while (look("deadline") === deadline) await pause();
+  let registeredAtMs = 0;
+  await waitUntil(RENEWAL_LIMIT_MS, `a new leader renews the lease of ${machine.name}`, () => {
+    if (epoch() === first) {
+      deadline = look("deadline");
+      return false;
+    }
+    registeredAtMs ||= performance.now();
+    return look("deadline") !== deadline;
+  });
   return { registeredAtMs, renewedAtMs: performance.now(), leftMs: Number(deadline) * 10 - bootTimeMs() };
 }
 
