@@ -16,7 +16,7 @@ import { isWanted, missingPeer, movingTo, needsOf } from "../../core/schedule/wa
 import { matchGlob } from "../../core/unit/glob.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { isPart, ownedBy, type Unit } from "../../core/unit/unit.ts";
-import { describeStage } from "../../features/datasets/controller.ts";
+import { describeStage } from "../../features/datasets/controller/moves.ts";
 import { dataLossOf, isAcceptableLoss } from "../../features/datasets/decisions/data-loss.ts";
 import { derivedFault } from "../../features/datasets/decisions/layout.ts";
 import { archivedBy, derivedNames, isDerived } from "../../features/datasets/options/data.ts";

@@ -7,7 +7,7 @@ export const datasets: Feature = {
   state: () => import("./state/hooks.ts"),
   decisions: () => import("./decisions/hooks.ts"),
   scripts: () => import("./scripts/hooks.ts"),
-  controller: () => import("./controller.ts"),
+  controller: () => import("./controller/hooks.ts"),
   requests: () => import("./requests.ts"),
   routes: () => import("./routes/hooks.ts"),
   commands: [

@@ -25,7 +25,7 @@ import type { Unit } from "../../core/unit/unit.ts";
 import { isBelow, normalizePath } from "../../core/unit/values.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { instancesOf } from "../replica-sets/options.ts";
-import { noteBeforeDestroy } from "./controller.ts";
+import { noteBeforeDestroy } from "./controller/hooks.ts";
 import {
   describeDirectory,
   isDisposable,

@@ -14,7 +14,7 @@ import type { Leader } from "../../../core/leader/leader.ts";
 import { formatSize } from "../../../core/unit/values.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { instancesOf } from "../../replica-sets/options.ts";
-import { linkTo } from "../controller.ts";
+import { linkTo } from "../controller/hooks.ts";
 import { maxDataLossMs } from "../decisions/data-loss.ts";
 import { type Dataset, isInPool, roleOf, userOf } from "../decisions/layout.ts";
 import { whyWaiting } from "../decisions/placement.ts";
