@@ -30,3 +30,6 @@ export function shellScript(
     return String(value);
   });
 }
+
+/** Precedes a script with the functions durable_rename and durable_write. */
+export const withDurableWrites = (script: string): string => `${textOf("util/durable.sh")}${script}`;
