@@ -14,7 +14,7 @@ export interface Formats {
  * - 6: earlier revisions of units, backup verification, reboot turns, and standby machines.
  * - 7 and later: see `introducedIn`.
  */
-export const formats: Formats = { min: 1, max: 11 };
+export const formats: Formats = { min: 1, max: 12 };
 
 /** The format that introduced each feature of the replicated state. A released format never gains a feature. */
 export const introducedIn = {
@@ -43,6 +43,7 @@ export const introducedIn = {
   "systemd-spellings": 11,
   "dry-run": 11,
   "pinned-images": 11,
+  "replica-checks": 12,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

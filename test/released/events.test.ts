@@ -9,7 +9,7 @@ import { emptyState, loadState, saveState } from "../../src/core/cluster/state.t
 import { hooksOf } from "../../src/core/feature.ts";
 import { defaultLease } from "../../src/core/lease/bound.ts";
 import { eventLog } from "./event-log.ts";
-import { latest } from "./release.ts";
+import { type Release, release050, releasesWith } from "./release.ts";
 
 /** Applies the log, whose second entry enables `format`. Returns the state as a snapshot gives it back. */
 function replay(format: number) {
@@ -20,15 +20,17 @@ function replay(format: number) {
   return loadState(saveState(state));
 }
 
-const recorded = (format: number) => latest.text(`events-format-${format}.jsonl`).trim().split("\n");
+const recorded = (release: Release, format: number) =>
+  release.text(`events-format-${format}.jsonl`).trim().split("\n");
 
-for (const format of [7, 10])
-  test(`under format ${format}, the log stores the same events as ${latest.version}`, () => {
-    assert.equal(
-      replay(format).events.map((event) => JSON.stringify(event)),
-      recorded(format),
-    );
-  });
+for (const format of [7, 10, 11])
+  for (const release of releasesWith(`events-format-${format}.jsonl`))
+    test(`under format ${format}, the log stores the same events as ${release.version}`, () => {
+      assert.equal(
+        replay(format).events.map((event) => JSON.stringify(event)),
+        recorded(release, format),
+      );
+    });
 
 test("the log causes every kind of event", () => {
   const wording = Object.assign({}, coreWording, ...hooksOf("state").map((hooks) => hooks.wording));
@@ -48,11 +50,11 @@ test("format 11 stores no sentence and no secret in a new event, and keeps the e
   }
 });
 
-test(`under format 11, the API shows the fields and sentences of ${latest.version}`, () => {
+test(`under format 11, the API shows the fields and sentences of ${release050.version}`, () => {
   const state = replay(11);
   assert.equal(
     state.events.map((event) => JSON.stringify(viewEvent(state, event, undefined))),
-    recorded(10).map((line) => line.replace("storage format 10", "storage format 11")),
+    recorded(release050, 10).map((line) => line.replace("storage format 10", "storage format 11")),
   );
 });
 

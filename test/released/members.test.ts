@@ -143,7 +143,8 @@ async function expectLeaderListings({ text }: Release, leader: Leader): Promise<
       .flatMap((dataset) => dataset.directories.map((each) => describe({ ...dataset, ...each })))
       .sort(),
     JSON.parse(text("data-list.json"))
-      .filter(({ role }) => role !== "snapshots")
+      .filter(({ role }) => role !== "snapshots" && role !== "set-aside")
+      .map((each) => (each.path?.endsWith(".copies") ? { ...each, path: "" } : each))
       .map(describe)
       .sort(),
   );

@@ -54,7 +54,12 @@ function valuesOf(schema: Schema, at: string, within = "", isRequired = true): V
       ...(typeof others === "object" ? valuesOf(others, `${here}.*`, here) : []),
     ];
   });
-  return [{ at, within, isRequired, types: choices.flatMap(typesOf) }, ...inner];
+  // A field that several choices have can have the types of any of them.
+  const merged = inner.map((value) => ({
+    ...value,
+    types: [...new Set(inner.filter((other) => other.at === value.at).flatMap(({ types }) => types))],
+  }));
+  return [{ at, within, isRequired, types: choices.flatMap(typesOf) }, ...merged];
 }
 
 /** Of several kinds of objects in one place each is known by a word of its own. */
