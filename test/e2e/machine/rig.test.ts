@@ -41,6 +41,9 @@ function tracesOf(name: string, number: number): string[] {
     ...readFileSync("/proc/mounts", "utf8")
       .split("\n")
       .filter((line) => line.includes(rigDirectory(name))),
+    ...tryCommand("losetup", ["--list"])
+      .stdout.split("\n")
+      .filter((line) => line.includes(`${rigDirectory(name)}/`)),
     ...linksOf(number),
     ...cgroupsStartingWith(`fl${number}m`),
     ...processes.map((pid) => `process ${pid}`),
@@ -76,7 +79,7 @@ test("boot clocks differ as asked", async () => {
 
 test("a power cut gives a new boot id and keeps the disk", async () => {
   const before = m1.bootId();
-  await m1.exec("sh", "-c", "echo kept >/root/kept");
+  await m1.exec("sh", "-c", "echo kept >/root/kept; sync -f /root");
   await m1.kill();
   assert.is(m1.isRunning(), false);
   await m1.boot();

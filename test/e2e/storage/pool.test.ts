@@ -156,7 +156,12 @@ test("a pool that is nearly full or read-only is reported", async () => {
 
 test("after a power cut, a unit that requires the pool finds it", async () => {
   const unit = `[Unit]\nRequiresMountsFor=${pool}/a/b\n[Service]\nExecStart=cp ${pool}/file /run/seen\n[Install]\nWantedBy=multi-user.target`;
-  await m1.exec("sh", "-c", 'echo "$0" >/etc/systemd/system/r.service; systemctl enable r.service', unit);
+  await m1.exec(
+    "sh",
+    "-c",
+    'echo "$0" >/etc/systemd/system/r.service; systemctl enable r.service; sync -f /',
+    unit,
+  );
   await m1.kill();
   await m1.boot();
   await waitUntil(30_000, "it has read", async () => (await shell(m1, "cat /run/seen || :")) === "kept");

@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { openPostgresql, queryPostgresql } from "../../tools/demo/postgresql.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import { openReplicaScene } from "../fixtures/replica-scene.ts";
-import { cutPower, signalReceiver, sqlOn, untilInSync } from "../fixtures/replica-set.ts";
+import { signalReceiver, sqlOn, untilInSync } from "../fixtures/replica-set.ts";
 
 // What an administrator does to a replica set. FLOTILLA_RIG_RELEASES=trixie runs it on PostgreSQL 17.
 
@@ -52,7 +52,7 @@ test("a standby that was promoted by hand wins no election, and its data are kep
   await ledger.untilWriting();
   const ahead = ["SET synchronous_commit = local", "CREATE TABLE stray AS SELECT generate_series(1, 200000)"];
   await sqlOn(host, "SELECT pg_promote()", ...ahead);
-  await cutPower(primary.host);
+  await primary.host.vanish();
   await untilProblem("primary-missing", /waiting for/);
   await primary.host.boot();
   await expectRecovery();
@@ -216,7 +216,7 @@ test("a reverted disk does not count in an election", async () => {
   await signalReceiver(lagging.host, "STOP");
   await sqlOn(primary.host, "CREATE TABLE bulk AS SELECT generate_series(1, 300000)");
   await ledger.untilWriting();
-  await cutPower(primary.host);
+  await primary.host.vanish();
   // The directory keeps its creation time, as it does in a snapshot of the disk.
   const revert = `find ${DATA}/pgdata -mindepth 1 -delete; cp -a /srv/local/old/. /srv/local; rm -r /srv/local/old`;
   await sh(reverted.host, paused(`${revert}; systemctl kill --signal=KILL ${reverted.unit}`));

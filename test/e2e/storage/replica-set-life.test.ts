@@ -6,7 +6,7 @@ import { openPostgresql, queryPostgresql } from "../../tools/demo/postgresql.ts"
 import { waitUntil } from "../../tools/rig/process.ts";
 import { addDisks } from "../fixtures/local-disks.ts";
 import { postgresqlPackages, postgresqlPrograms } from "../fixtures/postgresql.ts";
-import { cutPower, signalReceiver, sqlOn, TRUST, untilInSync } from "../fixtures/replica-set.ts";
+import { signalReceiver, sqlOn, TRUST, untilInSync } from "../fixtures/replica-set.ts";
 import { openScene, startOf } from "../fixtures/scene.ts";
 
 // The life of one database, from a single server to a replica set. FLOTILLA_RIG_RELEASES=trixie runs it on PostgreSQL 17.
@@ -118,7 +118,7 @@ test("point-in-time recovery reaches a time between a backup and a failover, and
   const beforeFailover = await sql("SELECT clock_timestamp()");
   await insert(4);
   const { primary } = await untilInSync(scene);
-  await cutPower(primary.host);
+  await primary.host.vanish();
   await waitUntil(
     30_000,
     "a standby is promoted",

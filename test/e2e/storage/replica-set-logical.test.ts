@@ -6,7 +6,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { waitUntil } from "../../tools/rig/process.ts";
 import { openReplicaScene } from "../fixtures/replica-scene.ts";
-import { cutPower, signalReceiver, sqlOn, untilInSync } from "../fixtures/replica-set.ts";
+import { signalReceiver, sqlOn, untilInSync } from "../fixtures/replica-set.ts";
 
 // Logical slots on PostgreSQL 17, with a consumer on this host. replica-set-warnings.test.ts has the older versions.
 
@@ -115,7 +115,7 @@ test("the consumer receives no change that a power cut loses, and misses none", 
     await primary.host.exec("sh", "-c", `ip rule add to ${host.address} ipproto tcp sport 5432 blackhole`);
   await sqlOn(primary.host, "SET synchronous_commit = local", "INSERT INTO ledger VALUES (-1)");
   await sleep(2_000);
-  await cutPower(primary.host);
+  await primary.host.vanish();
   await expectSameRows();
   assert.not(consumer.received.has("-1"));
   await primary.host.boot();

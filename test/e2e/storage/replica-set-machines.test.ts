@@ -5,7 +5,7 @@ import { waitUntil } from "../../tools/rig/process.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";
 import { addDisks } from "../fixtures/local-disks.ts";
 import { postgresqlPackages, postgresqlPrograms } from "../fixtures/postgresql.ts";
-import { amcheck, cutPower, sqlOn, untilInSync } from "../fixtures/replica-set.ts";
+import { amcheck, sqlOn, untilInSync } from "../fixtures/replica-set.ts";
 
 // The members m1 to m3 and two workers. The instances start on m3 to m5, so that the workers can be lost.
 
@@ -29,7 +29,7 @@ test("the instance of a machine that is lost for good waits, and is cloned elsew
   await expect("machine", "undrain", m1.name);
   await expect("switchover", "db", m5.name);
   await sqlOn(m5, "CREATE TABLE orders AS SELECT 1 AS id");
-  await cutPower(m5);
+  await m5.vanish();
   const { client } = cluster;
   const isLost = async () => (await client().machines()).machines.some(({ status }) => status === "lost");
   await waitUntil(30_000, "m5 is lost", isLost);

@@ -4,7 +4,7 @@ import { waitUntil } from "../../tools/rig/process.ts";
 import { openFormerRelease } from "../fixtures/former-release.ts";
 import { addDisks } from "../fixtures/local-disks.ts";
 import { postgresqlPackages } from "../fixtures/postgresql.ts";
-import { amcheck, cutPower, sqlOn, startLedger, TRUST, untilInSync } from "../fixtures/replica-set.ts";
+import { amcheck, sqlOn, startLedger, TRUST, untilInSync } from "../fixtures/replica-set.ts";
 import { startOf } from "../fixtures/scene.ts";
 
 // An upgrade replaces the built-in hook, but not the main process of a running instance.
@@ -50,7 +50,7 @@ test("a standby from before the upgrade that is promoted by hand wins no electio
   const { primary, standbys } = await untilInSync(cluster);
   const stray = ["SET synchronous_commit = local", "CREATE TABLE stray AS SELECT generate_series(1, 200000)"];
   await sqlOn(standbys[0].host, "SELECT pg_promote()", ...stray);
-  await cutPower(primary.host);
+  await primary.host.vanish();
   await primary.host.boot();
   const roles = await expectRecovery();
   assert.is(await sqlOn(roles.primary.host, "SELECT to_regclass('stray')"), "");

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { openReplicaScene } from "../fixtures/replica-scene.ts";
-import { amcheck, cutPower, signalReceiver, sqlOn, untilInSync } from "../fixtures/replica-set.ts";
+import { amcheck, signalReceiver, sqlOn, untilInSync } from "../fixtures/replica-set.ts";
 
 const { scene, ledger, tryStart } = await openReplicaScene(import.meta.url);
 const { rig, expect } = scene;
@@ -35,7 +35,7 @@ test("after a power cut the standby with all commits is promoted, and the former
   await signalReceiver(standbys[0].host, "STOP");
   // More than the socket buffers of the stopped receiver hold.
   await sqlOn(primary.host, "CREATE TABLE bulk AS SELECT generate_series(1, 300000)");
-  await cutPower(primary.host);
+  await primary.host.vanish();
   await sleep(1_000);
   await signalReceiver(standbys[0].host, "CONT");
   assert.is((await ledger.untilWriting()).name, standbys[1].host.name);

@@ -7,7 +7,7 @@ import { command, tryCommand } from "../../tools/rig/command.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
 import { openScene, startOf, stateOf } from "../fixtures/scene.ts";
-import { createVolumeImage, losePower } from "../fixtures/volume-image.ts";
+import { createVolumeImage } from "../fixtures/volume-image.ts";
 
 // An ext4 image on the shared directory, which driver loop attaches to one machine at a time. The service on it takes a
 // lock beside it that a second one would find taken, and writes down who it is.
@@ -87,7 +87,6 @@ test("a planned move detaches it before it is attached elsewhere", async () => {
 
 test("its machine loses power, and comes back still holding it: the volume stays where it went", async () => {
   const before = await scene.home(service);
-  losePower(before, ["/mnt/db"]);
   await before.vanish();
   const after = await untilElsewhere(before);
   // The kernel that the machines share keeps the dead one's loop device, as a cloud keeps an attachment.
@@ -103,7 +102,6 @@ test("its machine loses power, and comes back still holding it: the volume stays
 
 test("nothing needs it any more when its machine dies: another one detaches it from there", async () => {
   const home = await scene.home(service);
-  losePower(home, ["/mnt/db"]);
   await home.vanish();
   await expect("unload", "--no-block", service);
   const owner = () => readFileSync(`${volumes}/db.owner`, "utf8").trim();

@@ -2,7 +2,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { addDisks } from "../../e2e/fixtures/local-disks.ts";
 import { postgresqlPackages, postgresqlPrograms } from "../../e2e/fixtures/postgresql.ts";
-import { cutPower, sqlOn, startLedger, TRUST, untilInSync } from "../../e2e/fixtures/replica-set.ts";
+import { sqlOn, startLedger, TRUST, untilInSync } from "../../e2e/fixtures/replica-set.ts";
 import { bootstrapCluster, type Cluster } from "../rig/cluster.ts";
 import { waitUntil } from "../rig/process.ts";
 import { type Machine, openRig, type Rig } from "../rig/rig.ts";
@@ -38,7 +38,7 @@ async function measurePauses({ runs, report, say }: Bed, rig: Rig, name: string,
   };
   for (const [event, cause] of [
     ["switchover", contender.switchover],
-    ["power cut", cutPower],
+    ["power cut", (machine: Machine) => machine.vanish()],
   ] as const) {
     const pauses: number[] = [];
     while (pauses.length < runs) pauses.push(await pauseOf(event, cause));

@@ -1,8 +1,7 @@
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { losePower as loseDisks } from "../../e2e/fixtures/volume-image.ts";
 import { command, tryCommand } from "../rig/command.ts";
-import type { Machine, Rig } from "../rig/rig.ts";
+import type { Rig } from "../rig/rig.ts";
 
 const IMAGE = ".chaos.img";
 /** How much of what e2fsck says is kept. */
@@ -15,9 +14,6 @@ export interface ExclusiveDisk {
   /** The lines that were synced to its file `acks`. */
   lines(): readonly string[];
 }
-
-/** Where the disks of a machine are mounted: the exclusive one, and its member's own. */
-const mountPoints = ["/mnt/hold", "/var/lib/flotilla"] as const;
 
 const memberMountName = "var-lib-flotilla.mount";
 /** The member's disk is small, so that it can be filled. */
@@ -83,6 +79,3 @@ export function detachLeftDisks(rigHome: string): void {
     if (isOurs && row.includes("(deleted)")) tryCommand("losetup", ["-d", device]);
   }
 }
-
-/** The disks lose their machine as by a power cut. */
-export const losePower = (machine: Machine): void => loseDisks(machine, mountPoints);

@@ -1,4 +1,5 @@
 import { spawnSync } from "node:child_process";
+import { existsSync } from "node:fs";
 import { cgroupProblem } from "./cgroup.ts";
 import { installPackages, missingPackages } from "./install.ts";
 
@@ -14,6 +15,7 @@ function privilegeProblem(): string | undefined {
   if (process.platform !== "linux") return `this is ${process.platform}`;
   if (process.getuid?.() !== 0) return "not running as root";
   if (!worksInNamespaces("true")) return "cannot create mount and network namespaces";
+  if (!existsSync("/dev/loop-control")) return "no loop devices";
   return cgroupProblem();
 }
 

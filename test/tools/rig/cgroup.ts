@@ -46,6 +46,12 @@ export function killCgroup(machine: string): void {
   if (existsSync(kill)) writeFileSync(kill, "1");
 }
 
+/** No process of the machine returns from the kernel after this. It does not wait for those that are blocked there. */
+export function haltCgroup(machine: string): void {
+  const freeze = `${v2Root}/${machine}/cgroup.freeze`;
+  if (existsSync(freeze)) writeFileSync(freeze, "1");
+}
+
 /** Gives the machine of this process the processors before the rest of the host, as if they were its own; and this process before it, which judges. */
 export function preferMachine(pid: number): void {
   setPriority(-20);

@@ -2,6 +2,7 @@ import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
+import { createRootDisk, rootImageOf } from "./root-disk.ts";
 
 /** What makes a machine itself; kept on its disk, which outlives every power cycle. */
 export interface Identity {
@@ -63,17 +64,21 @@ export function prepareDisk(o: {
   prefix: string;
   address: string;
   publicKeyFile: string;
+  sizeGb: number;
 }): Identity {
   const upper = `${o.directory}/upper`;
   const machineId = machineIdOf(o.rig, o.name);
-  const hostKeyFile = `${upper}/etc/ssh/ssh_host_ed25519_key`;
+  // The disk cannot be read between a power cut and the next boot, so the key is also kept beside it.
+  const hostKeyFile = `${o.directory}/host_key`;
   // Directories of the upper layer hide those of the base with their mode: a tight umask would lock users out.
   const umask = process.umask(0o022);
-  for (const part of ["upper", "work", "root"]) mkdirSync(`${o.directory}/${part}`, { recursive: true });
-  if (!existsSync(hostKeyFile)) {
-    const put = (path: string, text: string) => {
+  mkdirSync(o.directory, { recursive: true });
+  const hostKey = ensureKey(hostKeyFile, o.name);
+  if (!existsSync(rootImageOf(o.directory))) {
+    createRootDisk(o.directory, o.sizeGb);
+    const put = (path: string, text: string, mode = 0o644) => {
       mkdirSync(dirname(upper + path), { recursive: true });
-      writeFileSync(upper + path, text);
+      writeFileSync(upper + path, text, { mode });
     };
     put("/etc/machine-id", `${machineId}\n`);
     put("/etc/hostname", `${o.name}\n`);
@@ -83,9 +88,12 @@ export function prepareDisk(o: {
     put("/etc/loop-nodes.conf", loopNodes);
     put("/etc/systemd/system/loop-nodes.service", loopNodesUnit);
     put("/etc/systemd/system/local-fs.target.d/loop-nodes.conf", "[Unit]\nWants=loop-nodes.service\n");
+    // In a container, systemd does not sync at shutdown.
+    put("/usr/lib/systemd/system-shutdown/sync", "#!/bin/sh\nsync -f /\n", 0o755);
+    put("/etc/ssh/ssh_host_ed25519_key", readFileSync(hostKeyFile, "utf8"), 0o600);
+    put("/etc/ssh/ssh_host_ed25519_key.pub", readFileSync(`${hostKeyFile}.pub`, "utf8"));
     put("/etc/ssh/rig_keys", readFileSync(o.publicKeyFile, "utf8"));
   }
-  const hostKey = ensureKey(hostKeyFile, o.name);
   process.umask(umask);
   return { machineId, hostKey };
 }

@@ -15,6 +15,7 @@ const PACKAGES: readonly HostPackage[] = [
   { name: "iproute2", provides: "ip" },
   { name: "dbus", provides: "dbus-daemon" },
   { name: "openssh-client", provides: "ssh-keygen" },
+  { name: "e2fsprogs", provides: "mke2fs" },
   { name: "util-linux", provides: "nsenter" },
 ];
 

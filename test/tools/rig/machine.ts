@@ -37,7 +37,7 @@ export interface Machine extends Identity {
   /** Its host name: `m1`. */
   readonly name: string;
   readonly address: string;
-  /** Its state on the host: `console.log`, and `upper`, its disk. */
+  /** Its state on the host: `console.log`, and `upper`, its disk (after a power cut, see `mountRootDisk`). */
   readonly directory: string;
   isRunning(): boolean;
   /** Fresh at each boot; undefined when it is off or only starting. */
@@ -48,10 +48,12 @@ export interface Machine extends Identity {
   boot(): Promise<void>;
   /** Waits until sshd answers with its banner. */
   waitUp(limitMs?: number): Promise<void>;
-  /** Cuts the power; all is dead within some 0.1 s. The kernel still closes the connections: peers get a FIN. */
+  /** Cuts the power, so that every disk loses what was not synced. The kernel still closes the connections: peers get a FIN. */
   kill(): Promise<void>;
   /** Cuts the power so that nobody hears of it: the network goes first. It boots into a healed network. */
   vanish(): Promise<void>;
+  /** Syncs its root disk, so that files that a test has put there survive a power cut. */
+  sync(): Promise<void>;
   /** Orderly shutdown, as by the power button; resolves when it is off. */
   powerOff(): Promise<void>;
   /** Orderly reboot; resolves when sshd answers again. */
@@ -149,7 +151,7 @@ export function machineIn(
       await waitUntil(limitMs, `${name}: sshd at ${address} answers`, answers);
     },
     kill: async () => {
-      cutPower(directory, fullName);
+      cutPower(chassis);
       sweep(directory, fullName);
     },
     vanish: async () => {
@@ -157,6 +159,7 @@ export function machineIn(
       await machine.kill();
       machine.heal();
     },
+    sync: async () => void (await chassis.exec(["sync", "-f", "/"])),
     powerOff: async () => {
       if (!machine.isRunning()) return;
       await chassis.shutDown("poweroff");

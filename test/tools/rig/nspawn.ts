@@ -39,6 +39,7 @@ export function nspawnChassis(o: {
   readonly nspawnArguments: readonly string[];
   /** Its boot clock shows this much more than the host's, in seconds; undefined: the host's own clock. */
   readonly bootClockOffsetS: number | undefined;
+  readonly hasCgroupV2: boolean;
 }): Chassis {
   const { directory, fullName, name } = o;
   const clock =
@@ -51,8 +52,9 @@ export function nspawnChassis(o: {
   return {
     ...{ kernel: "host", directory, fullName, name },
     supervisor: [
-      ...["unshare", "--mount", "--propagation", "slave", "bash", supervise, directory, o.baseImage],
-      ...[cgroupsOf(fullName).join(" "), ...clock],
+      ...["bash", supervise, directory, o.baseImage, cgroupsOf(fullName).join(" ")],
+      ...["unshare", "--mount", "--propagation", "slave", ...clock],
+      ...(o.hasCgroupV2 ? ["env", "SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1"] : []),
       ...["systemd-nspawn", "--quiet", "--register=no", "--keep-unit", "--console=pipe", "--link-journal=no"],
       ...["--resolv-conf=off", "--timezone=off", `--directory=${directory}/root`],
       ...[`--machine=${fullName}`, `--hostname=${name}`, ...o.nspawnArguments],

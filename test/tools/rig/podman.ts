@@ -18,19 +18,19 @@ default_ulimits = ["nofile=1024:1024", "nproc=4096:4096"]
 
 /**
  * Boots Debian 13 machines that can run containers once an engine is installed. A container engine cannot keep its layers on an
- * overlay, as a machine's root is, so each of `directories` is on the host's file system.
+ * overlay, as a machine's root is, so each of `directories` is directly on the machine's disk.
  */
 export async function openContainerRig(
   options: RigOptions,
   directories: readonly string[] = ["/var/lib/containers"],
 ): Promise<Rig> {
-  // Quadlet needs cgroup v2, also on a host that still mounts v1.
-  process.env["SYSTEMD_NSPAWN_UNIFIED_HIERARCHY"] = "1";
   const onHost = (index: number, path: string): string =>
-    `${rigDirectory(options.name)}/m${index + 1}/disk${path}`;
+    `${rigDirectory(options.name)}/m${index + 1}/fs/direct${path}`;
   const rig = await openRig({
     ...options,
     releases: ["trixie"],
+    // Quadlet needs it.
+    hasCgroupV2: true,
     isOff: true,
     nspawnArguments: Array.from({ length: options.machines }, (_, index) => [
       // The runtime restricts a container's devices with a BPF program, and gives it a keyring.

@@ -23,9 +23,14 @@ export async function openPowerDesk(rig: Rig): Promise<PowerDesk> {
   execFileSync("mkfifo", [`${directory}/requests`]);
   copyFileSync(agent, `${directory}/fence_rig`);
   await Promise.all(
-    rig.machines.map((machine) =>
-      machine.exec("install", `${rig.storage.mountPoint}/power-desk/fence_rig`, "/usr/local/sbin/fence_rig"),
-    ),
+    rig.machines.map(async (machine) => {
+      await machine.exec(
+        "install",
+        `${rig.storage.mountPoint}/power-desk/fence_rig`,
+        "/usr/local/sbin/fence_rig",
+      );
+      await machine.sync();
+    }),
   );
   // For reading and writing, so that it does not end with the first who asks.
   const requests = new Socket({

@@ -1,6 +1,7 @@
 import { spawn } from "node:child_process";
 import { closeSync, existsSync, openSync, readFileSync, rmSync } from "node:fs";
-import { killCgroup, removeCgroups } from "./cgroup.ts";
+import { haltCgroup, killCgroup, removeCgroups } from "./cgroup.ts";
+import { discardUnsynced } from "./discard-unsynced.ts";
 import type { Chassis } from "./machine.ts";
 import { removePort } from "./network.ts";
 import { readPidFile, signal, waitSync, writePidFile } from "./process.ts";
@@ -47,8 +48,22 @@ export function powerOn({ directory, supervisor }: Pick<Chassis, "directory" | "
   if (child.pid !== undefined) writePidFile(`${directory}/supervisor.pid`, child.pid);
 }
 
-/** Cuts the power: all processes of the machine die at once. Its disk stays. */
-export function cutPower(directory: string, fullName: string): void {
+/** Cuts the power: the machine stops at once, and its disks lose what was not synced. */
+export function cutPower({ directory, fullName, kernel }: Chassis): void {
+  const nspawn = nspawnPid(directory);
+  try {
+    // A machine with its own kernel has its own page cache.
+    if (kernel === "own" || nspawn === undefined) return;
+    // No process may see its disk fail, and none may exit yet: the last one would unmount the disks, which syncs them.
+    haltCgroup(fullName);
+    if (!discardUnsynced(directory, initPid(directory)) && nspawnPid(directory) === nspawn)
+      throw new Error(`${fullName} kept its unsynced data: its disk is not mounted at ${directory}/fs`);
+  } finally {
+    killProcesses(directory, fullName);
+  }
+}
+
+export function killProcesses(directory: string, fullName: string): void {
   // The supervisor first, with nspawn in its process group: it must not boot the machine again.
   const supervisor = supervisorPid(directory);
   if (supervisor !== undefined) signal(-supervisor, "SIGKILL");

@@ -3,8 +3,9 @@ import { cgroupsStartingWith } from "./cgroup.ts";
 import { allClaims, releaseNumber } from "./claim.ts";
 import { rigHome } from "./image.ts";
 import { linksOf, removeLinks } from "./network.ts";
-import { cutPower, sweep } from "./power.ts";
+import { killProcesses, sweep } from "./power.ts";
 import { readPidFile } from "./process.ts";
+import { removeRootDisk } from "./root-disk.ts";
 
 /** Where a rig keeps all its state. */
 export const rigDirectory = (name: string): string => `${rigHome}/rigs/${name}`;
@@ -31,13 +32,14 @@ export function removeRig(name: string): void {
     const onDisk = entriesOf(directory).flatMap((entry) => (/^m\d+$/.test(entry) ? [entry.slice(1)] : []));
     const running = cgroupsStartingWith(prefix).map((cgroup) => cgroup.slice(prefix.length));
     const machines = [...new Set([...onDisk, ...running])];
-    for (const index of machines) cutPower(`${directory}/m${index}`, prefix + index);
+    for (const index of machines) killProcesses(`${directory}/m${index}`, prefix + index);
     for (const index of machines) sweep(`${directory}/m${index}`, prefix + index);
     removeLinks(number);
     if (linksOf(number).length > 0)
       throw new Error(`rig ${name}: links ${linksOf(number)} cannot be removed`);
     releaseNumber(number);
   }
+  for (const entry of entriesOf(directory)) removeRootDisk(`${directory}/${entry}`);
   rmSync(directory, { recursive: true, force: true });
 }
 

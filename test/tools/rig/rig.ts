@@ -73,6 +73,10 @@ export interface RigOptions {
   readonly kernels?: readonly Kernel[];
   /** Further arguments of systemd-nspawn, m1 first. */
   readonly nspawnArguments?: readonly (readonly string[])[];
+  /** The size of each machine's root disk, which is sparse. */
+  readonly diskGb?: number;
+  /** The machines use cgroup v2, also on a host that still mounts v1. */
+  readonly hasCgroupV2?: boolean;
   /** Debian's release on each machine, m1 first and then in turn. */
   readonly releases?: readonly Release[];
   /** Debian packages that the machines have beside the usual ones; a base image of its own is built for them, once. */
@@ -105,6 +109,7 @@ const imageOf = (options: Plan["options"], index: number): string =>
 const jumpHostImage = ({ releases }: Plan["options"]): string => baseImage(releases[0] as Release);
 
 const MOST_MACHINES = 30;
+const DEFAULT_DISK_GB = 32;
 const mountNfs = new URL("./mount.nfs.sh", import.meta.url).pathname;
 
 /** The rigs that this process takes down when it ends. */
@@ -178,6 +183,7 @@ function assemble(plan: Plan): Rig {
     const identity = prepareDisk({
       ...{ directory: machineDirectory, rig: options.name, name, prefix, address },
       publicKeyFile: `${keyFile}.pub`,
+      sizeGb: options.diskGb ?? DEFAULT_DISK_GB,
     });
     const common = { directory: machineDirectory, fullName: `fl${number}${slot}`, name };
     const chassis =
@@ -188,6 +194,7 @@ function assemble(plan: Plan): Rig {
             baseImage: index < 0 ? jumpHostImage(options) : imageOf(options, index),
             nspawnArguments: [...bindArguments, ...(options.nspawnArguments?.[index] ?? [])],
             bootClockOffsetS: options.bootClockOffsetsS?.[index],
+            hasCgroupV2: options.hasCgroupV2 === true,
           });
     return machineIn(chassis, number, address, identity, profile.length > 0);
   };

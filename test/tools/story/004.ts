@@ -5,6 +5,7 @@ import { observe } from "../demo/observing.ts";
 import { bootstrapCluster, type Cluster } from "../rig/cluster.ts";
 import { installPackages } from "../rig/install.ts";
 import { type Machine, openRig } from "../rig/rig.ts";
+import { mountRootDisk } from "../rig/root-disk.ts";
 import type { Outcome } from "./main.ts";
 import { tellParts } from "./parts.ts";
 import { headline, outageFigure, say, show, until } from "./telling.ts";
@@ -60,6 +61,7 @@ async function savedAt(cluster: Cluster): Promise<number> {
 /** Cuts the power, and throws what redis wrote on that machine's disk away. */
 async function loseMachineAndDisk(victim: Machine): Promise<void> {
   await victim.vanish();
+  mountRootDisk(victim.directory);
   rmSync(`${victim.directory}/upper${data}`, { recursive: true, force: true });
 }
 

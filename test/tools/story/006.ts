@@ -1,7 +1,7 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { addDisks } from "../../e2e/fixtures/local-disks.ts";
 import { postgresqlPackages, postgresqlPrograms } from "../../e2e/fixtures/postgresql.ts";
-import { amcheck, cutPower, startLedger, TRUST, untilInSync } from "../../e2e/fixtures/replica-set.ts";
+import { amcheck, startLedger, TRUST, untilInSync } from "../../e2e/fixtures/replica-set.ts";
 import { bootstrapCluster } from "../rig/cluster.ts";
 import { installPackages } from "../rig/install.ts";
 import { openRig } from "../rig/rig.ts";
@@ -42,7 +42,7 @@ export async function play(): Promise<Outcome> {
 
   headline(`The power of ${victim.name} is cut, and its unsynced data are lost`);
   const cutAtMs = Date.now();
-  await cutPower(victim);
+  await victim.vanish();
   say(`Commits are acknowledged by ${(await ledger.untilWriting()).name}`);
   const outageMs = ledger.longestPause(cutAtMs);
   await listRoles();

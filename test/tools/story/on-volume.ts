@@ -1,5 +1,5 @@
 import { sleep, systemClock } from "../../../src/util/clock.ts";
-import { createVolumeImage, detachLeftDevices, losePower } from "../../e2e/fixtures/volume-image.ts";
+import { createVolumeImage, detachLeftDevices } from "../../e2e/fixtures/volume-image.ts";
 import type { Visit } from "../demo/counter.ts";
 import type { stores } from "../demo/store.ts";
 import { areAllReady, bootstrapCluster, type Cluster, unitFile } from "../rig/cluster.ts";
@@ -106,7 +106,6 @@ export async function playOnVolume(database: Database): Promise<Outcome> {
   await leadElsewhere(cluster, victim);
 
   headline(`The power of ${victim.name} is cut`);
-  losePower(victim, [where]);
   await victim.vanish();
   const last = visits.at(-1) as Visit;
   say(`I have been seen ${last.value} times.   (${title} on ${victim.name}, its last answer)`);

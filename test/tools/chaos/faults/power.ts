@@ -2,7 +2,6 @@ import { defaultLease } from "../../../../src/core/lease/bound.ts";
 import { sleep, systemClock } from "../../../../src/util/clock.ts";
 import { waitUntil } from "../../rig/process.ts";
 import type { Machine } from "../../rig/rig.ts";
-import { losePower } from "../disk.ts";
 import type { Choice, Fault } from "../fault.ts";
 
 /** Long enough that its units are elsewhere before it is back; or so short that it is back first. */
@@ -25,7 +24,6 @@ export const powerFaults: readonly Fault[] = [
     victims: ["redis", "local", "hold", "leader", "any"],
     isTimed: true,
     strike: async ({ victim, choice, onBoot }) => {
-      losePower(victim);
       await victim.kill();
       await sleep(systemClock, choice.among([offMs.long, offMs.short])(choice));
       onBoot();
@@ -37,10 +35,7 @@ export const powerFaults: readonly Fault[] = [
     victims: ["redis", "redis", "local", "hold", "leader"],
     isTimed: true,
     strike: async ({ victim, choice, onBoot }) => {
-      victim.partition();
-      losePower(victim);
-      await victim.kill();
-      victim.heal();
+      await victim.vanish();
       await sleep(systemClock, offMs.long(choice));
       onBoot();
       await victim.boot();

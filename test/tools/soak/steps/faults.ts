@@ -3,7 +3,6 @@ import "../../../features.ts";
 import { setTimeout as sleep } from "node:timers/promises";
 import { poolDirectory } from "../../../../src/features/datasets/options/data.ts";
 import type { BackupAnswer } from "../../../../src/features/datasets/routes/backup.ts";
-import { losePower } from "../../../e2e/fixtures/volume-image.ts";
 import type { Machine } from "../../rig/rig.ts";
 import { engines } from "../engines.ts";
 import { awaitBackup, type Expectation, forecast, judge } from "../judge.ts";
@@ -122,9 +121,6 @@ export const outages: readonly Step[] = [
       await judgeWithout(turn, machine, async () => {
         // Without the partition, the host's kernel would close the machine's connections in order.
         await rig(site, "partition", machine);
-        // Only on a file system of its own: a bind mount would take the host's file system down.
-        if (site.setup.storage === "volume" || isReplicated(site.setup))
-          losePower(machine, [mountPoint(site.setup)]);
         await rig(site, "kill", machine);
       });
       await rig(site, "heal", machine);

@@ -1,6 +1,6 @@
 // Faults that only a replica set has.
 import { setTimeout as sleep } from "node:timers/promises";
-import { cutPower, signalReceiver, sqlOn } from "../../../e2e/fixtures/replica-set.ts";
+import { signalReceiver, sqlOn } from "../../../e2e/fixtures/replica-set.ts";
 import type { Machine } from "../../rig/rig.ts";
 import { awaitStandbys, judge } from "../judge.ts";
 import { persisting } from "../persisting.ts";
@@ -11,7 +11,7 @@ import { otherHost, type Step, type Turn } from "./step.ts";
 
 export async function cut({ operator }: Site, machine: Machine) {
   operator.note(`just rig kill ${machine.name}`);
-  await cutPower(machine);
+  await machine.vanish();
 }
 
 export async function boot({ operator }: Site, machine: Machine) {

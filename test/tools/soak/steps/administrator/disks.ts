@@ -3,8 +3,9 @@ import { execFile } from "node:child_process";
 import { renameSync } from "node:fs";
 import { promisify } from "node:util";
 import { signalReceiver } from "../../../../e2e/fixtures/replica-set.ts";
-import { losePower } from "../../../../e2e/fixtures/volume-image.ts";
+import { failDisk } from "../../../rig/discard-unsynced.ts";
 import { withFrozenDisk } from "../../../rig/freeze-disk.ts";
+import { initPid } from "../../../rig/power.ts";
 import type { Machine } from "../../../rig/rig.ts";
 import { mountPoint } from "../../setup.ts";
 import type { Site } from "../../site.ts";
@@ -68,7 +69,7 @@ export const disks: readonly Step[] = [
         await awaitCommit(site);
       }
       // Processes that wait for the disk cannot be killed before the thaw, and must not write after it.
-      if (isReset) losePower(machine, [directory]);
+      if (isReset) failDisk(machine.directory, initPid(machine.directory), directory);
     });
     site.operator.note(`just rig exec ${machine.name} fsfreeze --unfreeze ${directory}`);
     if (isReset) {
