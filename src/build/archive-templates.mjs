@@ -9,7 +9,18 @@ const git = (...args) => execFileSync("git", args, { encoding: "utf8" });
 const commit = git("rev-parse", "--verify", "--short=7", process.argv[2] ?? "").trim();
 // Archives have the backup scripts under the path that they had until 0.5.0.
 const scripts = "src/features/datasets/scripts";
-const files = git("ls-tree", "-r", "--name-only", commit, "templates", "units", "src/backup", scripts)
+const others = ["src/util/durable.sh", "src/features/containers/scripts"];
+const files = git(
+  "ls-tree",
+  "-r",
+  "--name-only",
+  commit,
+  "templates",
+  "units",
+  "src/backup",
+  scripts,
+  ...others,
+)
   .split("\n")
   .filter((path) => /^units\/|\.(njk|sh|toml)$/.test(path))
   .map((path) => [path.replace(scripts, "src/backup"), git("show", `${commit}:${path}`)]);

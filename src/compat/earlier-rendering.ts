@@ -3,7 +3,8 @@ import type { UnitView } from "../api/contract/unit.ts";
 import type { UnitArgument } from "../cli/arguments/unit-args.ts";
 import { type LocalUnit, readLocalUnit, readText } from "../cli/units/local-unit.ts";
 import { parseUnitFile } from "../core/unit/file.ts";
-import { unitHash } from "../core/unit/unit.ts";
+import { type GivenFile, parseUnit, unitHash } from "../core/unit/unit.ts";
+import { composeScript } from "../features/containers/scripts/compose.ts";
 
 // An upgrade changes the shipped templates and units. A command that the user has not changed must neither fail nor restart a
 // service because of that.
@@ -34,16 +35,50 @@ export async function readAsEarlier(
   known: UnitView & { readonly text: string },
 ): Promise<LocalUnit | undefined> {
   if (unit.hash === known.hash) return undefined;
-  const scripts = new Map<string, string>();
-  for (const { name, text } of files) {
-    const before = known.files?.find((file) => file.name === name)?.text ?? text;
-    if (before !== text && (await earlierVersions(`templates/${name}`, text)).includes(before))
-      scripts.set(name, before);
-  }
+  const scripts = await earlierScripts(files, known);
   const text = (await isEarlierRendering(argument, unit.text, known.text)) ? known.text : unit.text;
   if (text === unit.text && scripts.size === 0) return undefined;
   const read = async (path: string) => scripts.get(basename(path)) ?? readText(path);
   return readLocalUnit(argument, { text, source }, undefined, read);
+}
+
+/**
+ * The local unit with the shipped scripts that the cluster has, if nothing else distinguishes it from the cluster's definition or
+ * from one that was rolled back. A unit that changes anyway gets today's scripts.
+ */
+export async function withEarlierScripts<T extends LocalUnit>(
+  local: T,
+  known: UnitView | undefined,
+): Promise<T> {
+  if (!known || known.isDestroyed) return local;
+  const scripts = await earlierScripts(local.files, known);
+  if (scripts.size === 0) return local;
+  const revert = <F extends GivenFile>(file: F): F => ({
+    ...file,
+    text: scripts.get(file.name) ?? file.text,
+  });
+  const { name, text, attachments, warnings } = local.unit;
+  const unit = { ...parseUnit(name, text, local.source, attachments.map(revert)), warnings };
+  const isKnown = unit.hash === known.hash || unit.hash === known.undone?.hash;
+  return isKnown ? { ...local, unit, files: local.files.map(revert) } : local;
+}
+
+/** The cluster's texts, by name, of those files that are shipped scripts of which it has a released version. */
+async function earlierScripts(
+  files: readonly GivenFile[],
+  known: UnitView,
+): Promise<ReadonlyMap<string, string>> {
+  const scripts = new Map<string, string>();
+  for (const { name, text } of files) {
+    const before = known.files?.find((file) => file.name === name)?.text ?? text;
+    if (before === text) continue;
+    const versions =
+      text === composeScript()
+        ? (await (await import("./released-templates.ts")).readReleases()).map(composeScript)
+        : await earlierVersions(`templates/${name}`, text);
+    if (versions.includes(before)) scripts.set(name, before);
+  }
+  return scripts;
 }
 
 /** The released versions of a shipped file, provided that `text` is its current version. */

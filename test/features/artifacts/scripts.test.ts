@@ -115,7 +115,7 @@ test("unpacking starts no process for each file", async ({ directory, put, pack 
 
 test("a missing decompressor is named", async ({ directory, put, pack }) => {
   const script =
-    "for name in nice bash mkdir stat dd flock truncate sha256sum chmod mv rm tar od tr grep; do ln -s $(command -v $name) ../bin; done";
+    "for name in nice bash mkdir stat dd flock truncate sha256sum chmod dirname sync mv rm tar od tr grep; do ln -s $(command -v $name) ../bin; done";
   const archive = pack(String.raw`mkdir ../bin; ${script}; printf '\050\265\057\375'; seq 200`);
   const { PATH } = process.env;
   process.env.PATH = `${directory}/bin`;

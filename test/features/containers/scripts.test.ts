@@ -43,9 +43,12 @@ esac
 test("a short name that Podman cannot resolve means Docker Hub, and the credentials leave no trace", async () => {
   const { result, calls } = await pull("redis:7", "", '{"auths":{"a":{"auth":"sesame"}}}');
   assert.equal(result, { id, layers: [hashOf("a")] });
-  assert.match(calls, /^pull .* -- redis:7\npull .*--authfile \S+ -- docker.io\/library\/redis:7$/m);
+  assert.match(
+    calls,
+    /^pull .* -- redis:7\nimages .*\npull .*--authfile \S+ -- docker.io\/library\/redis:7$/m,
+  );
   assert.not.match(calls, "sesame");
-  assert.equal(readdirSync(directory).sort(), ["calls", "podman", "store"]);
+  assert.equal(readdirSync(directory).sort(), ["calls", "flotilla-pulls", "podman", "store"]);
 });
 
 test("a pull leaves the machine's tags as they were, and claims only an image that is new there", async () => {

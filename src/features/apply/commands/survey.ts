@@ -7,7 +7,8 @@ import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { type KnownUnit, submissionOf, type Warning, withText } from "../../../cli/units/resolve.ts";
 import { matchesUnit } from "../../../cli/units/selection.ts";
-import { newerRenderingNote } from "../../../compat/earlier-rendering.ts";
+import { newerRenderingNote, withEarlierScripts } from "../../../compat/earlier-rendering.ts";
+import { parseUnitName } from "../../../core/unit/name.ts";
 import { checkLocalArtifacts } from "../../artifacts/commands/check.ts";
 import { composeFileNames } from "../../containers/decisions/compose/names.ts";
 import { isContainer } from "../../containers/options.ts";
@@ -120,10 +121,18 @@ export async function survey(
         revise,
       });
   const owns = compose?.ownsOf(settings, read) ?? settings.owns;
-  const named = compose?.withoutTemporaryPaths(read) ?? read;
-  const units = how.isPruning ? withPrunedRoutes(named, known, owns) : named;
-  for (const name of outdated) tell(newerRenderingNote(name, "apply --rerender"));
   const byName = new Map(known.map((unit) => [unit.name, unit]));
+  // A new instance must not differ from its template.
+  const knownAs = (name: string): KnownUnit | undefined =>
+    byName.get(name) ?? byName.get(parseUnitName(name).template ?? "");
+  const kept = rerender
+    ? read
+    : await Promise.all(read.map((local) => withEarlierScripts(local, knownAs(local.unit.name))));
+  const withOldScripts = kept.filter((local, index) => local !== read[index]).map(({ unit }) => unit.name);
+  const named = compose?.withoutTemporaryPaths(kept) ?? kept;
+  const units = how.isPruning ? withPrunedRoutes(named, known, owns) : named;
+  for (const name of new Set([...outdated, ...withOldScripts]))
+    tell(newerRenderingNote(name, "apply --rerender"));
   await checkLocalArtifacts(
     units.map((local) => ({ name: local.unit.name, known: byName.get(local.unit.name), local })),
   );

@@ -61,7 +61,7 @@ accept() {
     fail artifact-checksum "the received file has the checksum sha256:${2%% *}"
   fi
   chmod 700 "$1"
-  mv "$1" "$directory/.file"
+  durable_rename "$1" "$directory/.file"
   rm -f "$directory"/.part*
 }
 
@@ -165,8 +165,7 @@ install_as() {
     ln "$directory/.file" "$new"
   fi
   expect_processor "$new"
-  [ "$2" != archive ] || sync -f "$new"
-  mv -T "$new" "$directory/$1"
+  durable_rename "$new" "$directory/$1"
 }
 
 # inspect NAME PATH... prints a line for each path: "directory", "missing [TOP-LEVEL DIRECTORY]", or "executable" or "file" with

@@ -1,6 +1,6 @@
 import type { CommandStatus } from "../../../core/machine/ssh/stream.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { shellScript } from "../../../util/shell-script.ts";
+import { shellScript, withDurableWrites } from "../../../util/shell-script.ts";
 import type { Found } from "../decisions/faults.ts";
 import { type Artifact, artifactDirectory } from "../options.ts";
 
@@ -45,7 +45,7 @@ export function openArtifactStore(
     "nice",
     "bash",
     "-c",
-    text,
+    withDurableWrites(text),
     "flotilla-artifacts",
     ...words.map(String),
   ];

@@ -13,12 +13,12 @@ import { basename, isAbsolute, join, resolve } from "node:path";
 import { Header } from "tar/header";
 import { Pax } from "tar/pax";
 import { FlotillaError } from "../../../util/error.ts";
-import { shellScript } from "../../../util/shell-script.ts";
 import { readBytes } from "../../../util/text-file.ts";
 import { type Conversion, convertProject } from "../decisions/compose/convert.ts";
 import type { Finding } from "../decisions/compose/findings.ts";
 import type { Entry, ProjectFiles } from "../decisions/compose/load.ts";
 import type { Archive } from "../decisions/compose/storage.ts";
+import { composeScript } from "../scripts/compose.ts";
 import { isStateDirectory } from "./cluster-keys.ts";
 
 /** Throws if a path may not be read. */
@@ -80,7 +80,7 @@ export function convertIn(
     inspect: (path) => checked(path, inspect),
     read: (path, bytesMax) => checked(path, (found) => readBytes(found, bytesMax)),
   };
-  return convertProject(file, files, shellScript("features/containers/scripts/compose.sh"));
+  return convertProject(file, files, composeScript());
 }
 
 /** @throws FlotillaError `compose-invalid` with all findings, if one of them is of these kinds */

@@ -1,4 +1,4 @@
-#!/bin/sh
+# shellcheck shell=sh
 # Prepares the containers of a Compose project. Its units call one function at a time: SCRIPT FUNCTION ARGUMENT...
 set -eu
 umask 022
@@ -78,7 +78,10 @@ enter() {
 }
 
 fetch() {
-  podman image exists "$1" || podman pull --quiet ${IMAGE_PLATFORM:+"--platform=$IMAGE_PLATFORM"} "$1" >/dev/null
+  # The cluster has installed a pinned image durably.
+  case $1 in sha256:*) return ;; esac
+  recover_pulls
+  podman image exists "$1" || durable_pull "$1" ${IMAGE_PLATFORM:+"--platform=$IMAGE_PLATFORM"} >/dev/null
 }
 
 # volume DIRECTORY --image=IMAGE TARGET gives an empty volume the files and the owner of TARGET in the image, as Docker does.
@@ -199,8 +202,7 @@ merge() {
   tar -C "$1" -cf - --verbatim-files-from -T "$changes.files" --mode=u+w --owner="+${owner%:*}" --group="+${owner#*:}" |
     tar -xf - --numeric-owner --touch
   sync -f .
-  cp "$new" "$3.new"
-  mv "$3.new" "$3"
+  durable_write "$3" cat "$new"
 }
 
 # await_health CONTAINER SECONDS PAUSE-LOCK. The time in which a snapshot pauses the project does not count; see pause.sh.

@@ -46,7 +46,7 @@ restore_names() {
 # pull REFERENCE DOCKER-NAME PLATFORM, with credentials on stdin. Prints "pulled ID LAYER..." and "volumes JSON"; or "present" or
 # "absent" and why the pull failed, depending on whether the machine has an image of that name.
 pull() {
-  local options=(--quiet ${3:+--platform "$3"}) credentials before id log
+  local options=(${3:+--platform "$3"}) credentials before id log
   if [ "$1" != "$2" ] && podman image exists -- "localhost/$1"; then
     echo "present the name means localhost/$1" && return
   fi
@@ -57,11 +57,10 @@ pull() {
     options+=(--authfile "$auth")
   fi
   scratch=$(mktemp)
+  recover_pulls
   before=$(podman images --all --no-trunc --format 'sha256:{{.Id}} {{.Repository}}:{{.Tag}}')
-  if id=$(podman pull "${options[@]}" -- "$1" 2>"$scratch") ||
-    { [ "$1" != "$2" ] && grep -q short-name "$scratch" && id=$(podman pull "${options[@]}" -- "$2" 2>"$scratch"); }; then
-    # Podman does not sync the files of the layers.
-    [[ $before == *"$id"* ]] || sync -f "$(storage)"
+  if id=$(durable_pull "$1" "${options[@]}" 2>"$scratch") ||
+    { [ "$1" != "$2" ] && grep -q short-name "$scratch" && id=$(durable_pull "$2" "${options[@]}" 2>"$scratch"); }; then
     restore_names "sha256:$id" "$before" >&2
     echo "pulled sha256:$id $(inspect "sha256:$id" '{{range .RootFS.Layers}}{{.}} {{end}}')"
     inspect "sha256:$id" 'volumes {{json .Config.Volumes}}'
@@ -86,8 +85,8 @@ save() {
     [ "$hash" != "$1" ] || file=$scratch/$hash.json
     found=$(sha256sum <"$file") || fail artifact-failed "podman save did not write sha256:$hash; the image's format may be obsolete"
     [ "${found%% *}" = "$hash" ] || fail artifact-checksum "podman save wrote sha256:${found%% *} instead of sha256:$hash"
-    chmod 600 "$file" && sync -d "$file"
-    mkdir -p "$root/$hash" && mv "$file" "$root/$hash/.file"
+    chmod 600 "$file"
+    mkdir -p "$root/$hash" && durable_rename "$file" "$root/$hash/.file"
   done
 }
 
@@ -129,11 +128,14 @@ install_image() {
   cat >"$scratch/podman.sh"
   for hash; do [ -e "$scratch/$hash" ] || ln "$root/$hash/.file" "$scratch/$hash"; done
   manifest "$@" >"$scratch/manifest.json"
-  podman image exists "sha256:$1" || expect_room "$(storage)" "$(du -sb "$scratch" | cut -f 1)"
+  recover_pulls
+  if ! podman image exists "sha256:$1"; then
+    expect_room "$(storage)" "$(du -sb "$scratch" | cut -f 1)"
+    if has_suspect_layers; then touch "$root/$1/.loading"; fi
+  fi
   log=$(sh "$scratch/podman.sh" load 2>&1) || fail artifact-failed "Podman cannot load it: $(message_of "$log")"
   [ "$processor" = any ] || (expect_processor "$1") || { sh "$scratch/podman.sh" unload && exit 1; }
-  sync -d "$scratch/podman.sh" "$scratch/manifest.json" "$scratch"
-  mv -T "$scratch" "$root/$1/@image"
+  durable_rename "$scratch" "$root/$1/@image"
 }
 
 unload() {

@@ -9,7 +9,12 @@ import { type Image, imageBundleName, volumesIn } from "../options.ts";
 const values = { REPOSITORY: "localhost/flotilla" };
 
 const run = (store: ArtifactStore, words: readonly string[], stdin = ""): Promise<string> =>
-  store.run(shellScript("features/containers/scripts/image.sh", values), words, Buffer.from(stdin));
+  store.run(
+    shellScript("features/containers/scripts/pull.sh") +
+      shellScript("features/containers/scripts/image.sh", values),
+    words,
+    Buffer.from(stdin),
+  );
 
 export const imageInstaller: BundleInstaller = {
   name: imageBundleName,

@@ -1,6 +1,8 @@
 import { chmodSync, readFileSync, statSync } from "node:fs";
 import * as assert from "uvu/assert";
+import { readReleases } from "../../../../src/compat/released-templates.ts";
 import { type QuadletFile, serviceOf, unitOfGenerated } from "../../../../src/features/containers/options.ts";
+import { composeScript } from "../../../../src/features/containers/scripts/compose.ts";
 import type { ServedCluster } from "../../../api/served.ts";
 import { workspaceSuite } from "../../../cli/workspace.ts";
 
@@ -181,6 +183,28 @@ test("a mounted directory is not searched for units, and its archive depends onl
   assert.match(readFileSync(place("out/shop-a.files.tar"), "utf8"), `path=site/${"long/".repeat(60)}é`);
   write(files);
   await run(0, "render shop/compose.yaml -o out --diff");
+});
+
+test("a container keeps the script of an earlier release until it changes", async ({ write, run, units }) => {
+  const [earlier] = (await readReleases()).map(composeScript).filter(Boolean);
+  const scriptOf = (service: string) =>
+    units.get(`shop-${service}.service`).files.find(({ name }) => name === "shop.prepare.sh").text;
+  const release = (db: number, scale: number) =>
+    write({
+      "shop/compose.yaml": project(`  db: { image: "db:${db}" }\n  job: { image: j, scale: ${scale} }\n`),
+    });
+  release(1, 2);
+  await run(0, "render shop/compose.yaml -o former");
+  write({ "former/shop.prepare.sh": earlier });
+  await run(0, "apply former");
+  const before = structuredClone(units);
+  assert.match(await run(0, "apply shop"), "keeps its definition from an earlier release");
+  assert.equal(units, before);
+  release(2, 3);
+  await run(0, "apply shop");
+  assert.equal(["web", "job@1", "job@3", "db"].map(scriptOf), [earlier, earlier, earlier, composeScript()]);
+  await run(0, "apply shop --rerender");
+  assert.is(scriptOf("web"), composeScript());
 });
 
 test.run();

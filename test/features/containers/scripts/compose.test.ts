@@ -13,7 +13,7 @@ import { tmpdir } from "node:os";
 import { dirname } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { shellScript } from "../../../../src/util/shell-script.ts";
+import { composeScript } from "../../../../src/features/containers/scripts/compose.ts";
 
 const top = realpathSync(mkdtempSync(`${tmpdir()}/flotilla-`));
 test.after(() => rmSync(top, { recursive: true }));
@@ -32,7 +32,7 @@ function write(directory: string, files: Record<string, string>): void {
 }
 
 function call(...words: string[]): string {
-  const script = shellScript("features/containers/scripts/compose.sh");
+  const script = composeScript();
   const env = { ...process.env, RUNTIME_DIRECTORY: runtime, PATH: `${top}/bin:${process.env["PATH"]}` };
   const { status, stdout, stderr } = spawnSync("sh", ["-c", script, "sh", ...words], {
     env,
@@ -92,7 +92,9 @@ function usePodman(script: string): void {
 }
 
 test("a VOLUME of the image gets a directory unless it is mounted, and stops a replica", () => {
-  usePodman(`case $2 in inspect) printf '/mounted/\\n/var/a+b\\n\\n' ;; mount) echo ${top}/image ;; esac`);
+  usePodman(
+    `case $2 in --format) echo ${top} ;; inspect) printf '/mounted/\\n/var/a+b\\n\\n' ;; mount) echo ${top}/image ;; esac`,
+  );
   write(`${top}/image`, { "var/a+b/seed": "seed" });
   const below = `${top}/a/b/anonymous/db`;
   assert.is(call("other_volumes", "--image=db", below, "/mounted"), "0");

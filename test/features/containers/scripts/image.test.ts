@@ -21,7 +21,7 @@ const programs = {
     "pull "*) echo pull >>${state}/log; touch ${state}/image; echo ${id}; [ ! -e ${state}/cut ] ;;
     "rmi "*) echo rmi >>${state}/log; rm ${state}/image ;;
   esac`,
-  sync: `[ "$*" != "-f ${directory}" ] || echo sync >>${state}/log`,
+  sync: `case $* in "-f ${directory}" | "-f "*-pulls) echo sync >>${state}/log ;; esac`,
 };
 for (const [name, text] of Object.entries(programs))
   writeFileSync(`${directory}/${name}`, `#!/bin/sh\n${text}\n`, { mode: 0o755 });
