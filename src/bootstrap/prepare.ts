@@ -46,6 +46,7 @@ async function installMissing(
   if (wanted.length === 0) return;
   const script = shellScript("bootstrap/scripts/packages.sh", {
     POLICY_FILE: "/usr/sbin/policy-rc.d",
+    PENDING_FILE: "/var/lib/flotilla-installing",
     LOCK_WAIT_S: 300,
   });
   const call = async (verb: string, packages: readonly string[]): Promise<string[]> => {
@@ -184,7 +185,7 @@ let packed: Promise<Buffer> | undefined;
 async function bringNode(connection: Connection, path: string): Promise<void> {
   packed ??= readFile(process.execPath).then((bytes) => promisify(gzip)(bytes, { level: 1 }));
   const script = `umask 022; mkdir -p "\${1%/*}"; gunzip >"$1.new"; chmod 755 "$1.new"
-"$1.new" --version >/dev/null || { rm -f "$1.new"; exit 1; }; sync -d "$1.new"; mv "$1.new" "$1"`;
+"$1.new" --version >/dev/null || { rm -f "$1.new"; exit 1; }; durable_rename "$1.new" "$1"`;
   try {
     await runStep(connection, script, [path], { stdin: await packed, limitMs: UPLOAD_LIMIT_MS });
   } catch (cause) {

@@ -3,7 +3,7 @@ import { sudoFiles } from "../core/machine/files/files.ts";
 import { runScript } from "../core/machine/script.ts";
 import type { Connection } from "../core/machine/ssh/ssh.ts";
 import { FlotillaError } from "../util/error.ts";
-import { shellScript } from "../util/shell-script.ts";
+import { shellScript, withDurableWrites } from "../util/shell-script.ts";
 import {
   type AuthorizedKey,
   authorize,
@@ -22,7 +22,7 @@ const serviceLimitMs = 100_000;
 /** The largest authorized_keys, in base64. */
 const keysBytesMax = 2 ** 21;
 
-/** Runs a shell script as root, with arguments; rejects with "step-failed" and its error output. */
+/** Runs a shell script as root, with arguments and the functions of durable.sh; rejects with "step-failed" and its error output. */
 export async function runStep(
   connection: Connection,
   text: string,
@@ -30,7 +30,16 @@ export async function runStep(
   more: { readonly stdin?: string | Buffer; readonly limitMs?: number } = {},
 ): Promise<string> {
   const failure = { code: "step-failed" };
-  return (await runScript(connection, { shell: "sh", text, isStrict: true, args, ...more, failure })).stdout;
+  return (
+    await runScript(connection, {
+      shell: "sh",
+      text: withDurableWrites(text),
+      isStrict: true,
+      args,
+      ...more,
+      failure,
+    })
+  ).stdout;
 }
 
 /** Unpacks the release beside the running one, and removes all others. */
@@ -44,16 +53,15 @@ export async function unpack(connection: Connection, release: Release): Promise<
 
 /** Creates the member's SSH key on the member, so that the private key never leaves it. Returns the public key. */
 export async function makeSshKey(connection: Connection, comment: string, isNext: boolean): Promise<string> {
-  const script = `umask 077; mkdir -p -m 755 ${configuration}; rm -f "$2" "$2.pub"
-ssh-keygen -q -t ed25519 -N '' -C "$1" -f "$2"; cut -d' ' -f1,2 "$2.pub"`;
+  const script = shellScript("bootstrap/scripts/make-ssh-key.sh");
   return (await runStep(connection, script, [comment, `${sshKeyFile}${isNext ? ".next" : ""}`])).trim();
 }
 
 /** Makes the next SSH key the member's key. The former key stays, for machines that do not accept the new one yet. */
 export async function takeSshKey(connection: Connection): Promise<void> {
-  const script = `[ -e ${sshKeyFile}.next ] || exit 0; cp -p ${sshKeyFile} ${sshKeyFile}.before
-mv ${sshKeyFile}.next ${sshKeyFile}; mv ${sshKeyFile}.next.pub ${sshKeyFile}.pub`;
-  await runStep(connection, script);
+  const script = `[ -e "$1.next" ] || exit 0; umask 077; durable_write "$1.before" cat "$1"
+[ ! -e "$1.next.pub" ] || durable_rename "$1.next.pub" "$1.pub"; durable_rename "$1.next" "$1"`;
+  await runStep(connection, script, [sshKeyFile]);
 }
 
 /**
@@ -62,7 +70,7 @@ mv ${sshKeyFile}.next ${sshKeyFile}; mv ${sshKeyFile}.next.pub ${sshKeyFile}.pub
  */
 export async function dropFormerSshKey(connection: Connection): Promise<string> {
   const script = `m=$(stat -c @%Y ${configuration}); rm -f ${sshKeyFile}.before; touch -d "$m" ${configuration}
-cut -d' ' -f1,2 ${sshKeyFile}.pub`;
+sync -d ${configuration}; key=$(ssh-keygen -y -f ${sshKeyFile}); echo "$key" | cut -d' ' -f1,2`;
   return (await runStep(connection, script)).trim();
 }
 
@@ -71,7 +79,7 @@ export async function authorizeKeys(connection: Connection, keys: readonly Autho
   const asUser = async (text: string, stdin?: Buffer): Promise<string> => {
     const { stdout } = await runScript(connection, {
       shell: "sh",
-      text,
+      text: withDurableWrites(text),
       isStrict: true,
       asUser: true,
       stdin,
@@ -86,7 +94,7 @@ export async function authorizeKeys(connection: Connection, keys: readonly Autho
   const after = authorize(before, keys);
   // If the file is a link, its target is written, because `mv` would replace the link.
   const script = `umask 077; mkdir -p ~/.ssh; f=$(readlink -f ~/.ssh/authorized_keys)
-cat >"$f.new"; [ ! -e "$f" ] || chmod --reference="$f" "$f.new"; sync -d "$f.new"; mv "$f.new" "$f"`;
+cat >"$f.new"; [ ! -e "$f" ] || chmod --reference="$f" "$f.new"; durable_rename "$f.new" "$f"`;
   if (after !== before) await asUser(script, Buffer.from(after, "latin1"));
   await asUser(shellScript("bootstrap/scripts/keep-keys.sh"));
 }
@@ -94,7 +102,10 @@ cat >"$f.new"; [ ! -e "$f" ] || chmod --reference="$f" "$f.new"; sync -d "$f.new
 /** Removes the keys with which a machine proved that it was a member. */
 export async function forgetMemberKeys(connection: Connection): Promise<void> {
   const files = [`${configuration}/member.crt`, `${configuration}/member.key`, `${sshKeyFile}*`];
-  await runStep(connection, `rm -f ${files.join(" ")}`);
+  await runStep(
+    connection,
+    `rm -f ${files.join(" ")}; [ ! -d ${configuration} ] || sync -d ${configuration}`,
+  );
 }
 
 export type ServiceVerb = "start" | "stop" | "restart" | "enable" | "disable";
@@ -134,7 +145,7 @@ export async function foundFrom(
   try {
     await runFlotillad(connection, node, "found", "--restore", path);
   } finally {
-    await runStep(connection, `rm -f ${path}`);
+    await runStep(connection, `rm -f ${path}; sync -d ${configuration}`);
   }
 }
 
@@ -162,8 +173,8 @@ export async function changeOver(
   connection: Connection,
   { release = "", files, takesSshKey }: Changeover,
 ): Promise<void> {
-  const keep = `umask 077; rm -rf ${aside}; mkdir -p ${aside}; readlink ${releases}/current >${aside}/release
-cd /; for f; do [ ! -e "$f" ] || cp -p --parents ".$f" ${aside}; done`;
+  const keep = `umask 077; rm -rf ${aside} ${aside}.new; mkdir -p ${aside}.new; readlink ${releases}/current >${aside}.new/release
+cd /; for f; do [ ! -e "$f" ] || cp -p --parents ".$f" ${aside}.new; done; durable_rename ${aside}.new ${aside}`;
   await runStep(connection, keep, [sshKeyFile, ...files.map(({ path }) => path)]);
   await sudoFiles(connection).write(files);
   if (takesSshKey) await takeSshKey(connection);
@@ -191,5 +202,5 @@ export async function changeBack(connection: Connection): Promise<string | undef
 
 /** Removes the former files once the member runs again. */
 export async function settleChangeover(connection: Connection): Promise<void> {
-  await runStep(connection, `rm -rf ${aside}`);
+  await runStep(connection, `rm -rf ${aside}; sync -d ${releases}`);
 }

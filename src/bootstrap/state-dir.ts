@@ -1,8 +1,9 @@
 import { randomUUID } from "node:crypto";
-import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { z } from "zod";
 import { countedClockPpm, unknownClockPpm } from "../core/lease/clock-error.ts";
+import { syncPath, writeDurably } from "../util/durable-file.ts";
 import { FlotillaError } from "../util/error.ts";
 import { isSealed, sealKey, unsealKey } from "../util/private-key.ts";
 import { readSettings } from "../util/text-file.ts";
@@ -61,9 +62,9 @@ export function openStateDirectory(given: string, name: string, isDry: boolean):
   let isLocked = false;
   const lock = () => {
     if (isDry || isLocked) return;
-    mkdirSync(path, { recursive: true, mode: 0o700 });
+    if (mkdirSync(path, { recursive: true, mode: 0o700 })) syncPath(dirname(path));
     // Keeps the keys out of git if cluster.toml is in a repository.
-    if (!existsSync(join(path, ignoreName))) writeFileSync(join(path, ignoreName), "*\n", { mode: 0o600 });
+    if (!existsSync(join(path, ignoreName))) writeDurably(join(path, ignoreName), "*\n");
     takeLock(path);
     isLocked = true;
   };
@@ -71,9 +72,7 @@ export function openStateDirectory(given: string, name: string, isDry: boolean):
     files.set(file, text);
     if (isDry) return;
     lock();
-    const place = join(path, file);
-    writeFileSync(`${place}.new`, text, { mode: 0o600 });
-    renameSync(`${place}.new`, place);
+    writeDurably(join(path, file), text);
   };
   const set = <Key extends string, Value>(part: Record<Key, Value>, key: Key, value: Value) => {
     if (part[key] === value) return;
@@ -102,7 +101,9 @@ export function openStateDirectory(given: string, name: string, isDry: boolean):
     write,
     remove: (file) => {
       files.set(file, undefined);
-      if (!isDry) rmSync(join(path, file), { force: true });
+      if (isDry || !existsSync(join(path, file))) return;
+      rmSync(join(path, file));
+      syncPath(path);
     },
     unlock: () => {
       if (isLocked) rmSync(join(path, lockName), { force: true });
@@ -146,9 +147,11 @@ function takeLock(path: string): void {
       at,
       hint: "wait for that process to finish",
     });
-  if (holder > 0) rmSync(at, { force: true });
+  // A lock is empty for an instant while it is taken, and for good if the power failed at that instant.
+  const ageMs = Date.now() - (statSync(at, { throwIfNoEntry: false })?.mtimeMs ?? Date.now());
+  if (holder > 0 || ageMs > 5_000) rmSync(at, { force: true });
   try {
-    writeFileSync(at, `${process.pid}\n`, { flag: "wx", mode: 0o600 });
+    writeFileSync(at, `${process.pid}\n`, { flag: "wx", mode: 0o600, flush: true });
   } catch (cause) {
     throw new FlotillaError("state-locked", "cannot lock the state directory", { at, cause });
   }

@@ -8,7 +8,7 @@ import { artifactDirectory } from "../features/artifacts/options.ts";
 import { isDerived } from "../features/datasets/options/data.ts";
 import { isUnderWay } from "../features/rollouts/state/hooks.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
-import { shellScript } from "../util/shell-script.ts";
+import { shellScript, withDurableWrites } from "../util/shell-script.ts";
 import { clientOf, ensureCredentials } from "./authority.ts";
 import { withLogins } from "./login.ts";
 import { configuration, dataDirectory, releases, unitFile } from "./member-files.ts";
@@ -124,7 +124,7 @@ async function uninstallFrom(run: Run, sites: readonly Site[], isKeeping: boolea
   run.progress("removing Flotilla");
   if (!(await step("remove"))) return false;
   await forEachMachine(run, sites, async ({ connection }) => {
-    const text = shellScript("bootstrap/scripts/remove-keys.sh");
+    const text = withDurableWrites(shellScript("bootstrap/scripts/remove-keys.sh"));
     const { exitCode, stderr } = await runScript(connection, {
       shell: "sh",
       text,

@@ -1,5 +1,5 @@
 import { X509Certificate } from "node:crypto";
-import { existsSync, writeFileSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import ssh2 from "ssh2";
 import { expiryWarning } from "../api/client/expiry.ts";
@@ -7,6 +7,7 @@ import { generateKeyPair } from "../core/machine/ssh/keys.ts";
 import type { Identity } from "../core/machine/ssh/ssh.ts";
 import type { Credentials } from "../core/raft/peer.ts";
 import type { Clock } from "../util/clock.ts";
+import { writeDurably } from "../util/durable-file.ts";
 import { FlotillaError } from "../util/error.ts";
 import type { Log } from "../util/log.ts";
 import { readPem, readSettings } from "../util/text-file.ts";
@@ -16,7 +17,9 @@ import type { Config } from "./config.ts";
 export function readSshIdentity(config: Config): Identity {
   if (config.ssh_agent !== undefined) return { kind: "agent", socket: config.ssh_agent };
   const file = config.ssh_key ?? join(config.data_dir, "ssh_key");
-  if (config.ssh_key === undefined && !existsSync(file)) makeSshKey(file, config.name);
+  // Up to 0.6.0, a power cut could leave the file empty.
+  if (config.ssh_key === undefined && !statSync(file, { throwIfNoEntry: false })?.size)
+    makeSshKey(file, config.name);
   const passphrase = config.ssh_passphrase && read(config.ssh_passphrase, readSettings).trimEnd();
   const before = existsSync(`${file}.before`) ? { before: read(`${file}.before`) } : {};
   return { kind: "key", privateKey: read(file), ...(passphrase ? { passphrase } : {}), ...before };
@@ -42,8 +45,8 @@ export function publicKeyOf(identity: Identity): string | null {
 
 function makeSshKey(file: string, name: string): void {
   const pair = generateKeyPair(`flotilla ${name}`);
-  writeFileSync(file, pair.private, { mode: 0o600 });
-  writeFileSync(`${file}.pub`, `${pair.public}\n`);
+  writeDurably(`${file}.pub`, `${pair.public}\n`, 0o644);
+  writeDurably(file, pair.private);
 }
 
 function read(file: string, reader = readPem): string {

@@ -3,20 +3,25 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "no
 import { tmpdir } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { shellScript } from "../../src/util/shell-script.ts";
+import { shellScript, withDurableWrites } from "../../src/util/shell-script.ts";
 
 /** Installs the package `app` with imitations of apt, dpkg and systemctl. `update` is the body of `apt-get update`. */
-function install(update: string, lockWaitS = 300) {
+function install(update: string, lockWaitS = 300, isCut = false) {
   const directory = mkdtempSync(`${tmpdir()}/flotilla-packages-`);
   const programs = {
-    "apt-get": `case $* in *update) ${update}; exit ;; esac
+    "apt-get": `case $* in *update) ${update}; exit ;; *--simulate*) printf 'Inst %s (1)\\n' app app-helper; exit ;; *--fix-broken*) exit ;; esac
+[ ! -e journal ] || { echo 'E: dpkg was interrupted'; exit 100; }
 [ -e lists ] || { echo 'E: Unable to locate package app'; exit 100; }
 env -i ./policy; echo "other $?" >>policies; ./policy; echo "own $?" >>policies
+! grep -q app enabled || exit 0
 printf '%s.service enabled\\n' app app-helper fail2ban >>enabled
+${isCut ? "touch journal; kill -KILL $PPID" : ""}
 printf 'Unpacking %s (1) ...\\r\\n' app-helper:amd64 app`,
     "dpkg-query": 'echo "$(basename "$2" .service): $2"',
     systemctl: '[ "$1" != list-unit-files ] || cat enabled',
     sleep: "",
+    sync: "",
+    dpkg: "rm journal",
   };
   try {
     for (const [name, body] of Object.entries(programs))
@@ -24,15 +29,19 @@ printf 'Unpacking %s (1) ...\\r\\n' app-helper:amd64 app`,
     writeFileSync(`${directory}/enabled`, "ssh.service enabled\n");
     const script = shellScript("bootstrap/scripts/packages.sh", {
       POLICY_FILE: `${directory}/policy`,
+      PENDING_FILE: `${directory}/pending`,
       LOCK_WAIT_S: lockWaitS,
     });
-    const env = { PATH: `${directory}:/usr/bin:/bin` };
-    const result = spawnSync("sh", ["-c", script, "sh", "install", "app"], {
-      cwd: directory,
-      env,
-      encoding: "utf8",
-    });
-    assert.not(existsSync(`${directory}/policy`));
+    const env = { TMPDIR: directory, PATH: `${directory}:/usr/bin:/bin` };
+    const run = () =>
+      spawnSync("sh", ["-c", withDurableWrites(script), "sh", "install", "app"], {
+        cwd: directory,
+        env,
+        encoding: "utf8",
+      });
+    if (isCut) assert.is(run().signal, "SIGKILL");
+    const result = run();
+    for (const name of ["policy", "pending"]) assert.not(existsSync(`${directory}/${name}`));
     return { ...result, policies: result.status === 0 && readFileSync(`${directory}/policies`, "utf8") };
   } finally {
     rmSync(directory, { recursive: true });
@@ -55,6 +64,11 @@ test("a lock that stays is named as the cause", () => {
   const { status, stderr } = install(locked, 0);
   assert.is(status, 1);
   assert.match(stderr, /Could not get lock.*\nE: Unable to locate package/);
+});
+
+test("an interrupted installation is completed, and the services that it enabled are disabled", () => {
+  const { status, stdout } = install("touch lists", 300, true);
+  assert.equal([status, stdout], [0, "app.service\napp-helper.service\n"]);
 });
 
 test.run();

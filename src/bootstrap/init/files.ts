@@ -1,5 +1,6 @@
 import { appendFileSync, existsSync, lstatSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { syncPath } from "../../util/durable-file.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { readSettings } from "../../util/text-file.ts";
 
@@ -21,7 +22,8 @@ export function createFiles(directory: string, files: readonly NewFile[]): void 
       const parent = mkdirSync(dirname(at), { recursive: true });
       if (parent !== undefined) created.push(parent);
       if (!isTaken(at)) created.push(at);
-      writeFileSync(at, text, { flag: "wx", mode: isSecret ? 0o600 : 0o666 });
+      writeFileSync(at, text, { flag: "wx", mode: isSecret ? 0o600 : 0o666, flush: true });
+      syncPath(dirname(at));
     } catch (cause) {
       for (const one of created) rmSync(one, { recursive: true, force: true });
       throw new FlotillaError("file-not-written", "cannot create the file", { at: path, cause });
@@ -43,7 +45,8 @@ export function excludeFromImages(directory: string, names: readonly string[]): 
       const text = existsSync(at) ? readSettings(at) : "";
       const missing = names.filter((name) => !text.split(/\r?\n/).includes(name));
       const lines = ["# The cluster's file and keys belong in no image.", ...missing, ""];
-      if (missing.length > 0) appendFileSync(at, [...(text === "" ? [] : [""]), ...lines].join("\n"));
+      if (missing.length > 0)
+        appendFileSync(at, [...(text === "" ? [] : [""]), ...lines].join("\n"), { flush: true });
       return missing.length > 0;
     } catch (cause) {
       throw new FlotillaError("file-not-written", `cannot add ${names.join(" and ")}`, { at: file, cause });

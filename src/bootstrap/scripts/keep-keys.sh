@@ -5,5 +5,4 @@ umask 077
 [ -d ~/.ssh/authorized_keys.d ] || exit 0
 cd ~/.ssh
 LC_ALL=C sed -n '/^[^#].* flotilla [^ ][^ ]* [^ ][^ ]*[[:space:]]*$/p' authorized_keys >flotilla.new
-sync -d flotilla.new
-mv flotilla.new authorized_keys.d/flotilla
+durable_rename flotilla.new authorized_keys.d/flotilla

@@ -6,8 +6,5 @@ for file in ~/.ssh/authorized_keys ~/.ssh/authorized_keys.d/flotilla; do
   [ -f "$file" ] || continue
   file=$(readlink -f "$file")
   # The operator's own key is in this file, so a full disk or a power cut must not truncate it.
-  cp -p "$file" "$file.new"
-  sed -E "/^[^#].* (flotilla $1 [^ ]+|flotilla-replication)[[:space:]]*\$/d" "$file" >"$file.new"
-  sync -d "$file.new"
-  mv "$file.new" "$file"
+  durable_write "$file" sed -E "/^[^#].* (flotilla $1 [^ ]+|flotilla-replication)[[:space:]]*\$/d" "$file"
 done

@@ -8,7 +8,8 @@ say platform "$(uname -sm)"
 say own-node "$(@OWN_NODE@ --version 2>/dev/null)"
 say identity "$(cat @DATA_DIRECTORY@/identity.json 2>/dev/null)"
 [ -e @DATA_DIRECTORY@/log ] && say log-bytes "$(stat -c %s @DATA_DIRECTORY@/log)"
-say release "$(readlink @RELEASES@/current)"
+[ -d @RELEASES@/current ] && [ -z "$(find $prefix/bin/flotillad $prefix/bin/flotillactl -empty 2>/dev/null)" ] &&
+  say release "$(readlink @RELEASES@/current)"
 for k in '' .next .before; do
   [ -e @SSH_KEY_FILE@$k ] && say ssh-key$k "$(ssh-keygen -y -f @SSH_KEY_FILE@$k </dev/null 2>/dev/null | cut -d' ' -f1,2)"
 done

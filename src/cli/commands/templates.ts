@@ -1,11 +1,12 @@
 import { execFile } from "node:child_process";
-import { mkdir, mkdtemp, rename, rm, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import type { Command } from "commander";
 import { withEarlierHashes } from "../../compat/earlier-rendering.ts";
 import type { RenderedUnit } from "../../template/render.ts";
 import type { Template } from "../../template/template.ts";
+import { renameDurably } from "../../util/durable-file.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { exitCodes, usageError } from "../exit.ts";
 import { unifiedDiff } from "../output/diff.ts";
@@ -150,7 +151,7 @@ async function writeUnit(directory: string, unit: RenderedUnit, before: string |
     await mkdir(directory, { recursive: true });
     const temporary = join(directory, `.${unit.name}.${process.pid}`);
     await writeFile(temporary, unit.text);
-    await rename(temporary, file);
+    renameDurably(temporary, file);
     return before === undefined ? "created" : "updated";
   } catch (cause) {
     throw new FlotillaError("unit-not-written", `cannot write ${file}`, { cause });

@@ -1,8 +1,9 @@
-import { existsSync, mkdirSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync } from "node:fs";
 import { homedir } from "node:os";
 import { dirname, join } from "node:path";
 import type { Command } from "commander";
 import { LOCAL_SOCKET } from "../../api/client/endpoint.ts";
+import { writeDurably } from "../../util/durable-file.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { readSettings } from "../../util/text-file.ts";
 
@@ -51,8 +52,7 @@ export function readContexts(): Contexts {
 export function writeContexts(contexts: Contexts): void {
   const at = contextsFile();
   mkdirSync(dirname(at), { recursive: true, mode: 0o700 });
-  writeFileSync(`${at}.new`, `${JSON.stringify(contexts, null, 2)}\n`, { mode: 0o600 });
-  renameSync(`${at}.new`, at);
+  writeDurably(at, `${JSON.stringify(contexts, null, 2)}\n`);
 }
 
 /** Saves a cluster. A new one becomes the default. Returns its name here, which differs if another cluster has its name already. */

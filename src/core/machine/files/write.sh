@@ -10,4 +10,5 @@ while read -r mode size path && [ "$mode" != end ]; do
   head -c "$size" >"$new" && chmod -- "$mode" "$new" || drop "$path"
 done
 [ "$mode" = end ] && sync -d -- "${news[@]}" || drop "the file transfer was interrupted"
-for i in "${!news[@]}"; do mv -fT -- "${news[i]}" "${paths[i]}" || drop "${paths[i]}"; done
+for i in "${!news[@]}"; do mv -fT -- "${news[i]}" "${paths[i]}" || drop "${paths[i]}"; paths[i]=${paths[i]%/*}/; done
+sync -d -- "${paths[@]}"

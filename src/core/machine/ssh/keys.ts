@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import ssh2 from "ssh2";
-import { shellScript } from "../../../util/shell-script.ts";
+import { shellScript, withDurableWrites } from "../../../util/shell-script.ts";
 import { runScript } from "../script.ts";
 import type { Connection } from "./ssh.ts";
 
@@ -22,7 +22,7 @@ export function generateKeyPair(comment: string = ""): KeyPair {
  * `USER KEY FINGERPRINT [KEY FINGERPRINT...]`: removes the keys from the authorized_keys of that user and of root, and ends
  * the sessions that were opened with them. Prints how many lines and sessions that were.
  */
-export const dropKeysScript = shellScript("core/machine/ssh/revoked-keys.sh").trimEnd();
+export const dropKeysScript = withDurableWrites(shellScript("core/machine/ssh/revoked-keys.sh")).trimEnd();
 
 const LIMIT_MS = 60_000;
 

@@ -6,7 +6,7 @@ for home in $(getent passwd "$user" root | cut -d: -f6 | sort -u); do
     for word; do
       number=$((number + 1))
       [ $((number % 2)) = 1 ] && grep -qF -- "$word" "$file" || continue
-      cp -p "$file" "$file.flotilla" && { grep -vF -- "$word" "$file" >"$file.flotilla"; mv "$file.flotilla" "$file"; } || exit 1
+      cp -p "$file" "$file.flotilla" && { grep -vF -- "$word" "$file" >"$file.flotilla"; [ $? -le 1 ] && durable_rename "$file.flotilla" "$file"; } || exit 1
       count=$((count + 1))
     done
   done

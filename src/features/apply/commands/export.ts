@@ -6,7 +6,6 @@ import {
   mkdtempSync,
   openSync,
   readdirSync,
-  renameSync,
   rmSync,
   writeFileSync,
 } from "node:fs";
@@ -21,6 +20,7 @@ import { decodeBackup } from "../../../core/cluster/snapshot-file.ts";
 import { type Attachment, placeOfAttachment } from "../../../core/unit/attachment.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { isPart, parseUnit } from "../../../core/unit/unit.ts";
+import { renameDurably, syncPath } from "../../../util/durable-file.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { checksumOf, expectChecksum } from "../../artifacts/commands/checksum.ts";
 import { artifactOf, bundlesOf, checksumFile, exportedPathOf, filesOf } from "../../artifacts/options.ts";
@@ -46,7 +46,9 @@ async function exportCluster(directory: string, options: Options, command: Comma
   try {
     const downloaded = new Map<string, string>();
     for (const file of files) await write(client, join(partial, file.path), file, downloaded);
-    renameSync(partial, directory);
+    for (const path of readdirSync(partial, { recursive: true, encoding: "utf8" }))
+      syncPath(join(partial, path));
+    renameDurably(partial, directory);
   } finally {
     showProgress(undefined);
     rmSync(partial, { recursive: true, force: true });

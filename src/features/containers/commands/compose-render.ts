@@ -1,9 +1,10 @@
-import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { exitCodes, usageError } from "../../../cli/exit.ts";
 import { unifiedDiff } from "../../../cli/output/diff.ts";
 import { print, printLines, tell } from "../../../cli/output/terminal.ts";
 import { readText } from "../../../cli/units/local-unit.ts";
+import { renameDurably } from "../../../util/durable-file.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { checksumOf } from "../../artifacts/commands/checksum.ts";
 import type { Conversion } from "../decisions/compose/convert.ts";
@@ -113,7 +114,7 @@ function replace(file: string, write: (path: string) => void): string {
   try {
     mkdirSync(dirname(file), { recursive: true });
     write(temporary);
-    renameSync(temporary, file);
+    renameDurably(temporary, file);
     return outcome;
   } catch (cause) {
     if (existsSync(temporary)) rmSync(temporary);

@@ -13,5 +13,4 @@ flock -w 10 9
 cp -p "$file" "$file.replication"
 awk -v ours="$ours" '$0 !~ ours' "$file" >"$file.replication"
 [ $# = 0 ] || printf '%s\n' "$@" >>"$file.replication"
-sync -d "$file.replication"
-mv "$file.replication" "$file"
+durable_rename "$file.replication" "$file"

@@ -9,7 +9,7 @@ import { asRoot } from "../../../core/machine/ssh/shell.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
 import { escapePath } from "../../../core/unit/name.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
-import { shellScript } from "../../../util/shell-script.ts";
+import { shellScript, withDurableWrites } from "../../../util/shell-script.ts";
 import type { Grant } from "../decisions/replication.ts";
 import { poolDirectory } from "../options/data.ts";
 import type { DatasetPaths } from "../state/dataset.ts";
@@ -203,7 +203,7 @@ export async function authorizeReplication(connection: Connection, grants: reado
   });
   await runScript(connection, {
     shell: "sh",
-    text: shellScript("features/datasets/scripts/authorize-replication.sh"),
+    text: withDurableWrites(shellScript("features/datasets/scripts/authorize-replication.sh")),
     isPiped: true,
     args: lines,
     asUser: true,

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { publicKeyOf } from "../../../../src/daemon/keys.ts";
-import { shellScript } from "../../../../src/util/shell-script.ts";
+import { shellScript, withDurableWrites } from "../../../../src/util/shell-script.ts";
 import { database, saver } from "./database.ts";
 
 test("only the standby accepts the key, until the service moves, the standby changes or the units go", async () => {
@@ -32,7 +32,7 @@ test("other lines of authorized_keys are kept, even without a final newline", ()
   const home = mkdtempSync(`${tmpdir()}/replication-`);
   const file = `${home}/.ssh/authorized_keys`;
   const authorize = (...lines: string[]) => {
-    const input = shellScript("features/datasets/scripts/authorize-replication.sh");
+    const input = withDurableWrites(shellScript("features/datasets/scripts/authorize-replication.sh"));
     execFileSync("sh", ["-s", ...lines], { input, env: { PATH: process.env["PATH"], HOME: home } });
     return readFileSync(file, "utf8");
   };
