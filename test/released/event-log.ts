@@ -132,6 +132,10 @@ export function* eventLog(state) {
   yield { kind: "copy-place", unit, stay: state.newestData.get(unit).stay, machine: "b" };
   yield { kind: "backup-failed", unit, by, startedAt: 2e6 };
   yield { kind: "replace-standby", unit, number: state.newestData.get(unit).copy.number, machine: "c" };
+  if (state.format >= 12) {
+    const { number } = state.newestData.get(unit).copy;
+    yield { kind: "replica-checked", unit, number, bootId: boot("c").bootId, damage: "a file is corrupt" };
+  }
 
   yield release(by, { kind: "new-boot", now: "3" });
   yield place(by, "c");

@@ -34,7 +34,7 @@ for (const format of [7, 10, 11])
 
 test("the log causes every kind of event", () => {
   const wording = Object.assign({}, coreWording, ...hooksOf("state").map((hooks) => hooks.wording));
-  assert.equal([...new Set(replay(11).events.map(({ kind }) => kind))].sort(), Object.keys(wording).sort());
+  assert.equal([...new Set(replay(12).events.map(({ kind }) => kind))].sort(), Object.keys(wording).sort());
 });
 
 test("format 11 stores no sentence and no secret in a new event, and keeps the earlier ones", () => {

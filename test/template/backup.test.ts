@@ -51,7 +51,9 @@ async function run(
   );
   chmodSync(join(directory, "restic"), 0o755);
   // Root would otherwise give restic a read-only view, in which the stand-in cannot play the service.
-  writeFileSync(join(directory, "unshare"), '#!/bin/sh\nshift 3; exec "$@"\n', { mode: 0o755 });
+  writeFileSync(join(directory, "unshare"), '#!/bin/sh\n[ $1 = --mount ] || exit 0\nshift 3; exec "$@"\n', {
+    mode: 0o755,
+  });
   writeFileSync(join(directory, "mount"), "#!/bin/sh\n", { mode: 0o755 });
   const env = {
     ...{ PATH: `${directory}:${process.env["PATH"]}`, BACKUP_TAG: "app-redis" },
@@ -216,7 +218,7 @@ test("locks of dead owners go, but only when the run before did not end well her
   assert.is(first.status, 0);
   assert.match(
     first.asked,
-    /^snapshots --no-lock --json\nunlock --remove-all --quiet\nbackup --quiet --tag=app-redis .*\/data\n$/,
+    /^snapshots --no-lock --json\nlist locks --no-lock --quiet\nbackup --quiet --tag=app-redis .*\/data\n$/,
   );
   writeFileSync(join(directory, "lock.clean"), "");
   rmSync(join(directory, "asked"));
@@ -239,8 +241,9 @@ test("on another machine the repository is made when it is missing, and looked a
   assert.match(text, "RESTIC_REPOSITORY=/var/backups/app-redis\n");
   const save = async (copy: string) => {
     rmSync(join(directory, "asked"), { force: true });
+    const missing = "[ $1 != cat ] || { echo Is there a repository; exit 1; }";
     const more = { BACKUP_COPY: copy, follow: "copy.key" };
-    const { status, asked } = await run(directory, "backup.service", "ExecStart", "[ $1 != cat ]", more);
+    const { status, asked } = await run(directory, "backup.service", "ExecStart", missing, more);
     assert.is(status, 0);
     renameSync(join(directory, "lock.begun"), join(directory, "lock.clean"));
     return asked;
@@ -269,10 +272,10 @@ test("a repository that has snapshots of another service is left alone", async (
 });
 
 test("a lock of the other machine that it was on meanwhile goes, too", async ({ directory }) => {
-  const refuseOnce = `[ $1 != forget ] || [ -e ${directory}/unlocked ]; s=$?; [ $1 != unlock ] || touch ${directory}/unlocked; exit $s`;
+  const refuseOnce = `[ $1 != list ] || [ -e ${directory}/unlocked ] || echo 1; [ $1 != forget ] || [ -e ${directory}/unlocked ]; s=$?; [ $1 != unlock ] || touch ${directory}/unlocked; exit $s`;
   const { status, asked } = await run(directory, "backup.service", "ExecStartPost", refuseOnce);
   assert.is(status, 0);
-  assert.match(asked, /^forget .*\nunlock --remove-all --quiet\nforget /);
+  assert.match(asked, /^forget .*\nlist locks .*\nunlock --quiet\nlist locks .*\nforget /);
 });
 
 test("options of restic: variables are the machine's, and nothing else is special", async ({ directory }) => {

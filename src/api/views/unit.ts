@@ -217,7 +217,8 @@ export function viewBackup(
   if (!backup) return {};
   const { by, at, isLate, verification, failingSince } = backup;
   const isCopied = catalog.get(by)?.flotilla.backup?.isForMachine === true;
-  const host = isCopied ? machines.get(newestData.get(unit)?.copy?.machine ?? "") : undefined;
+  const standby = isCopied ? newestData.get(unit)?.copy : undefined;
+  const host = machines.get(standby?.machine ?? "");
   return {
     backup: {
       by,
@@ -227,7 +228,7 @@ export function viewBackup(
       ...(host ? { copiedTo: refer(host) } : {}),
       verifiedAt: dateOf(verification?.good?.at ?? null),
       verifiedSnapshot: verification?.good?.snapshot ?? null,
-      problem: verification?.problem ?? null,
+      problem: standby?.check?.damage ?? verification?.problem ?? null,
     },
   };
 }

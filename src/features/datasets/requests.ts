@@ -55,6 +55,7 @@ import { refuseMissingPassword } from "./options/backup.ts";
 import { archivedBy, derivedNames, isDerived, poolDirectory, type StandbyMethod } from "./options/data.ts";
 import type { StateDirectory } from "./options/state-directories.ts";
 import { type DataStorage, derivedUnitsFor } from "./scripts/derived-units.ts";
+import { withEmbeddedPrograms } from "./scripts/supplied-programs.ts";
 import type { DatasetPaths } from "./state/dataset.ts";
 
 /** @throws FlotillaError `dataset-not-found` */
@@ -153,8 +154,8 @@ function refuseSecondBackupUnit(view: View, units: readonly Unit[]): void {
 }
 
 /**
- * Refuses a restic repository that belongs to another unit. A backup unit removes all locks in its repository, also those of
- * others. A repository in a secret file is not checked here: the unit itself looks for snapshots of others there.
+ * Refuses a restic repository that belongs to another unit.
+ * A repository in a secret file is not checked here: the unit itself looks for snapshots of others there.
  * @throws FlotillaError `backup-repository-taken`
  */
 export function refuseSharedRepositories({ state, catalog }: View, units: readonly Unit[]): void {
@@ -465,7 +466,8 @@ async function prepare(
   return {
     partsFor: (unit) => {
       const storage = storages.get(unit.name);
-      return storage ? derivedUnitsFor(unit, storage) : [];
+      const parts = storage ? derivedUnitsFor(unit, storage) : [];
+      return supports(leader.view.state, "supplied-programs") ? parts : parts.map(withEmbeddedPrograms);
     },
     unitsPerTurn: storages.size > TURN_SERVICES ? TURN_SERVICES : TURN_UNITS,
     warnings,

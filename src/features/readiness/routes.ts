@@ -36,6 +36,7 @@ import { parseUnitName } from "../../core/unit/name.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { type DataLoss, dataLossesOf, isAcceptableLoss } from "../datasets/decisions/data-loss.ts";
 import { dataRefusals } from "../datasets/decisions/placement.ts";
+import { whyUnchecked } from "../datasets/decisions/replica-checks.ts";
 import { replicaSetOf } from "../replica-sets/decisions/hooks.ts";
 import { isInSync } from "../replica-sets/decisions/problems.ts";
 import { inspectTargets, type TargetInspections } from "./controller.ts";
@@ -232,13 +233,16 @@ function viewGroup(
   const data = to === undefined ? [] : losses;
   const problems = inspections?.problems(units, to ?? "") ?? new Map<string, string>();
   const start = to === undefined ? undefined : inspections?.start(units, from, to);
+  const unchecked = data.flatMap(({ kind, unit }) => (kind === "writes" && whyUnchecked(view, unit)) || []);
+  const obstacles = [...(start?.obstacles ?? []), ...unchecked];
   const replicas = to === undefined ? replicasLeft(present, units) : undefined;
   const failsOver =
-    to !== undefined && problems.size === 0 && !start?.obstacles.length && data.every(isAcceptableLoss);
+    to !== undefined && problems.size === 0 && obstacles.length === 0 && data.every(isAcceptableLoss);
   return {
     units,
     survives: (failsOver || (replicas?.left ?? 0) > 0) && !units.some((unit) => present.failing.has(unit)),
     ...start,
+    ...(obstacles.length > 0 && { obstacles }),
     replicas,
     to: to === undefined ? null : machineRefOf(leading, to),
     reasons: refusals.map((refusal) => nameReason(view.state, refusal)),

@@ -16,6 +16,7 @@ import { addressUnitsFor } from "../addresses/scripts.ts";
 import { type DataOptions, derivedNames } from "../datasets/options/data.ts";
 import { backupText, environment, timerText, toRepository } from "../datasets/scripts/derived-units.ts";
 import { programScripts } from "../datasets/scripts/program.ts";
+import { withEmbeddedPrograms } from "../datasets/scripts/supplied-programs.ts";
 import { builtInHook, primaryUnitOf, singleServiceOf } from "./options.ts";
 import type { FollowMethod } from "./state/succession.ts";
 
@@ -153,7 +154,8 @@ function backupUnitsOfPrimary(template: string, declared: DataOptions, files: Un
   const text = backupText(primaryUnitOf(template), template, data, data.intervalMs, { ...store, backup });
   const names = derivedNames(service);
   return [
-    parseUnitWith(names.backup, text, secret),
+    // Each leader derives this unit again, whichever release it has.
+    withEmbeddedPrograms(parseUnitWith(names.backup, text, secret)),
     parseUnitWith(names.timer, timerText(template, 3, data.intervalMs), []),
   ];
 }

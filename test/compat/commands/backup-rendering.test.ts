@@ -3,8 +3,10 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { upgradeBackupUnit, upgradeBtrfsScript } from "../../../src/compat/commands/backup-rendering.ts";
 import { knownFault, upgradableFault } from "../../../src/compat/known-faults.ts";
+import { replacementOf } from "../../../src/compat/released-programs.ts";
 import { readReleases } from "../../../src/compat/released-templates.ts";
 import { sharedKeyOf, withManagedKey } from "../../../src/compat/shared-key.ts";
+import { embeddedProgram } from "../../../src/features/datasets/scripts/supplied-programs.ts";
 import { renderArgument } from "../../../src/template/settings.ts";
 
 test("a unit of an earlier release becomes the unit that the same arguments render today", async () => {
@@ -33,8 +35,10 @@ test("a unit of an earlier release becomes the unit that the same arguments rend
     );
     const earlier = await today.earlier();
     // Of the units that embed their scripts, as from release 0.2.0 on, only a restore unit for plain files is sound.
+    // From 0.6.0 on, the leader replaces the scripts.
     for (const text of earlier)
-      if (!text.includes("StandardInputText=") || !hook)
+      if (replacementOf(embeddedProgram(text))) assert.is(knownFault(text), undefined);
+      else if (!text.includes("StandardInputText=") || !hook)
         assert.is(
           knownFault(text) === undefined,
           template === "restore" && text.includes("StandardInputText="),

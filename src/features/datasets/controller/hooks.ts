@@ -10,6 +10,7 @@ import type { MachineLink } from "../../../core/machine/link.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { createRecoveryController, type RecoveryController } from "../../health/controller.ts";
 import { decideDataReturn } from "../../health/decisions/health.ts";
+import { decideReplicaCheck, type ReplicaTask, replicaLocationOf } from "../decisions/replica-checks.ts";
 import {
   type Cleanup,
   type DueVerification,
@@ -28,6 +29,7 @@ import { backupRolesOf, verifierOf } from "../decisions/spec.ts";
 import { type BackupOperation, snapshotsIn } from "../scripts/backup-commands.ts";
 import { dataOf, leftDirectoriesOf, noteLastPlacement } from "../scripts/data-marks.ts";
 import { accessFiles } from "../scripts/storage.ts";
+import { commitsSnapshots } from "../scripts/supplied-programs.ts";
 import { secureData } from "./moves.ts";
 
 declare module "../../../core/leader/context.ts" {
@@ -114,6 +116,16 @@ function failedVerification(error: unknown): VerificationResult {
   throw error;
 }
 
+/** A snapshot counts only when it is on the standby's disk. Old units, and those with a key of the user, do not see to that. */
+async function flushUncommitted(context: LeaderContext, { unit, by }: CommandOf<"saved">): Promise<void> {
+  const { view } = context;
+  const [location, record] = [replicaLocationOf(view, unit), view.state.units.get(by)];
+  const standby = view.state.newestData.get(unit)?.copy;
+  if (location?.method !== "restic" || !record || !standby) return;
+  if (view.catalog.get(by)?.flotilla.wantsReplicationKey && commitsSnapshots(record)) return;
+  await linkTo(context, standby.machine).flushReplica(location.path);
+}
+
 /** Records the runs of backup units, and verifies their snapshots. */
 function followBackups(context: LeaderContext): Part {
   /** The start of the run that was recorded last, by backup unit. */
@@ -122,6 +134,7 @@ function followBackups(context: LeaderContext): Part {
   const queue = createQueue<Command>(context, {
     decide,
     perform: async (by, command) => {
+      if (command.kind === "saved") await flushUncommitted(context, command);
       await perform(by, command);
       if (command.kind === "saved") counted.set(by, command.startedAt);
     },
@@ -265,6 +278,27 @@ function installGrants(context: LeaderContext): Part {
   });
 }
 
+/** Checks replicas, and sets damaged ones aside. */
+function checkReplicas(context: LeaderContext): Part {
+  return createQueue<ReplicaTask>(context, {
+    restMs: [2_000, 600_000],
+    decide: (unit) => decideReplicaCheck(context.situation(), unit),
+    perform: async (unit, task) => {
+      const { machine, number } = task.standby;
+      const link = linkTo(context, machine);
+      if (task.do === "set-aside") {
+        await link.setReplicaAside(task.location.path);
+        resultOf(await context.propose({ kind: "replica-set-aside", unit, number }));
+        return;
+      }
+      const found = await link.checkReplica(task.location, number);
+      const isLost = found === "empty" && task.hasSnapshot;
+      const damage = typeof found === "object" ? found.damage : isLost ? "its snapshots are missing" : null;
+      resultOf(await context.propose({ kind: "replica-checked", unit, number, bootId: task.bootId, damage }));
+    },
+  });
+}
+
 /** Carries out the decisions about datasets. It is notified of units and of machines. */
 function createDatasets(context: LeaderContext): Part {
   const { state, catalog } = context.view;
@@ -273,6 +307,7 @@ function createDatasets(context: LeaderContext): Part {
   const standbys = new Set<string>();
   const queues = [
     rotateKeys(context),
+    checkReplicas(context),
     createQueue(context, agreeOn(context, decideDataset)),
     createQueue<string>(context, {
       decide: (unit) => decideFirstRun(context.situation(), unit),

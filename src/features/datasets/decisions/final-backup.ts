@@ -102,6 +102,8 @@ export function decideFinalBackup(
     const startedAt = observed.state?.run?.startedAtMs ?? 0;
     if (outcome === "bad")
       return cancelDeparture(view, placement, `${unit} failed to take the final snapshot of ${last.of}`);
+    if (view.state.newestData.get(last.of)?.copy?.check?.damage)
+      return cancelDeparture(view, placement, `the replica of ${last.of} is damaged`);
     if (outcome === "good")
       return { task: { kind: "saved", unit: last.of, by: unit, machine, startedAt, last: generation } };
     const held = { machine, bootId, units: [{ unit, generation }] };

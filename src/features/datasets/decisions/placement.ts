@@ -66,9 +66,11 @@ function pinOf(view: View, unit: string): Pin | undefined {
   const place = `the latest data of ${unit} is on machine ${machine} (${dataset.address})`;
   // `ready` shows this reason for a machine that is up, typically just after the first `apply`.
   const isNew = hasRestore && departure.savedAt === null;
-  const problem = isNew
-    ? `no backup has completed yet; while that machine is up, wait for one, or run: flotillactl backup run ${unit}`
-    : `starting elsewhere would lose ${loss}${limit}; the service can start only on that machine`;
+  const problem = dataset.copy?.check?.damage
+    ? "its replica is damaged; the service can start only on that machine"
+    : isNew
+      ? `no backup has completed yet; while that machine is up, wait for one, or run: flotillactl backup run ${unit}`
+      : `starting elsewhere would lose ${loss}${limit}; the service can start only on that machine`;
   const reason = `${place}, and ${problem}; if it is gone for good, run: flotillactl data accept-loss ${unit}`;
   return { machine, reason };
 }

@@ -112,7 +112,7 @@ export function decideDataset(now: Situation, unit: string): Verdict<Command> {
 }
 
 /** Whether the service has run with its newest data in its present placement, and is not leaving. */
-function isCurrent({ state }: View, unit: string, dataset: NewestData): boolean {
+export function isCurrent({ state }: View, unit: string, dataset: NewestData): boolean {
   const placement = state.placements.get(unit);
   return placement !== undefined && placementNumberOf(placement) === dataset.stay && !state.moves.has(unit);
 }
@@ -267,7 +267,7 @@ export function withReplicationKey(view: View, record: UnitRecord): UnitRecord {
   return {
     ...record,
     files: [...(record.files ?? []), key],
-    filesVersion: Math.max(record.filesVersion ?? 0, keys.version),
+    filesVersion: (record.filesVersion ?? 0) + keys.version,
   };
 }
 

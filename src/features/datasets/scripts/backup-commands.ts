@@ -2,7 +2,7 @@ import { z } from "zod";
 import { restoreDirectory } from "../../../core/lease/paths.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { archivedBy } from "../options/data.ts";
-import { programText } from "./program.ts";
+import { programText, programWithInput } from "./program.ts";
 
 /** An operation on the backups of a service, which runs on its machine. */
 export type BackupOperation =
@@ -65,9 +65,6 @@ const atLowCost =
 
 const call = (...args: string[]): string[] => ["sh", "-ec", programText("request"), "backup", ...args];
 
-/** A program closes its standard input, and this keeps it as descriptor 5. */
-const withInput = (program: string): string => `exec 5<&0\n${programText(program)}`;
-
 /** The command line of an operation of the backup unit `unit`. Its processes are stopped after `limitS`. */
 export function backupCommand(unit: string, operation: BackupOperation, limitS: number): readonly string[] {
   const inUnit = (options: string, restore: string, ...args: string[]) =>
@@ -115,9 +112,16 @@ export function transferCommands(transfer: Transfer): Record<"send" | "receive",
   const { source, target, snapshot, time = "", kind, needsHook, limitS } = transfer;
   const side = (step: string, { by, settings = "" }: Transfer["source"], options: string, args: string[]) => {
     const name = `restore-into-${target.attempt}-${step}.service`;
-    const inUnit = ["in_unit", by, String(limitS), withInput("into"), `--unit=${name} ${options}`, settings];
+    const inUnit = [
+      "in_unit",
+      by,
+      String(limitS),
+      programWithInput("into"),
+      `--unit=${name} ${options}`,
+      settings,
+    ];
     return {
-      command: ["sh", "-ec", withInput("request"), "backup", "with_input", ...inUnit, step, ...args],
+      command: ["sh", "-ec", programWithInput("request"), "backup", "with_input", ...inUnit, step, ...args],
       cancel: call("cancel", name),
     };
   };

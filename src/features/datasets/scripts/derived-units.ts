@@ -1,10 +1,11 @@
 import { type GivenFile, parseUnitWith, type Unit } from "../../../core/unit/unit.ts";
 import { parentPath } from "../../../core/unit/values.ts";
 import { quote, quoteExec, resticFunction, resticThroughLogin } from "../../../template/filter.ts";
+import { REPLICA_PASSWORD } from "../decisions/replica-checks.ts";
 import { type DataOptions, derivedNames, type StandbyMethod } from "../options/data.ts";
 import { dataKinds } from "../options/kinds.ts";
 import type { DatasetPaths } from "../state/dataset.ts";
-import { btrfsScript, programLines } from "./program.ts";
+import { BTRFS_SCRIPT, programInput } from "./supplied-programs.ts";
 
 /** What the leader chooses for a service's data when the service is submitted. */
 export interface DataStorage {
@@ -54,7 +55,7 @@ export function derivedUnitsFor(
 
 /** How snapshots reach one destination: the lines of [Service] for both units and for each, and the files that they need. */
 interface Method {
-  readonly isStandby: boolean;
+  readonly standby: StandbyMethod | undefined;
   readonly lock: string;
   readonly both: string;
   readonly restore: string;
@@ -66,8 +67,6 @@ interface Method {
 type StoredData = DataOptions & Pick<DatasetPaths, "mounts">;
 
 type Variables = Readonly<Record<string, string | undefined>>;
-
-const SCRIPT = "btrfs-copy.sh";
 
 const tagOf = (service: string): string => service.replace(/\.service$/, "");
 const lockOf = (service: string, role = "backup"): string => `/run/${tagOf(service)}-${role}`;
@@ -101,7 +100,7 @@ export function toRepository(
   const store = { RESTIC_REPOSITORY: data.repository, ...access };
   const lock = lockOf(service, role);
   const variables = { ...access, BACKUP_TAG: tagOf(service), BACKUP_LOCK: lock, BACKUP_KIND: data.kind };
-  const method = { ...byRestic(service, data, store, secret), isStandby: false, lock, variables };
+  const method = { ...byRestic(service, data, store, secret), standby: undefined, lock, variables };
   if (role === "backup") return { ...method, backup: saveAlone(data) };
   // A verification of the repository has no restore unit of its own to take the hook from.
   const backup = `${environment({ RESTORE_AFTER: data.hooks.restore, RESTORE_VERIFY: "yes" })}
@@ -111,21 +110,21 @@ ${saveInTurn(service, data, derivedNames(service).backup, data.keep)}`;
 }
 
 function toResticStandby(service: string, data: DataOptions, secret: readonly GivenFile[]): Method {
-  // DataStandby=yes must work without a secret file, as btrfs does. Only root can read the replica.
+  // DataStandby=yes must work without a secret file, as btrfs does.
   const isPlain = data.standby === "yes";
   const path = `/var/backups/${tagOf(service)}${isPlain ? ".replica" : ""}`;
   // The secret file of a repository overrides Environment=.
   const settings = [
     ...(data.archiveMs === undefined ? [] : [`export RESTIC_REPOSITORY=${path};`]),
     ...(isPlain
-      ? ["unset RESTIC_PASSWORD_FILE RESTIC_PASSWORD_COMMAND; export RESTIC_PASSWORD=replica;"]
+      ? [`unset RESTIC_PASSWORD_FILE RESTIC_PASSWORD_COMMAND; export RESTIC_PASSWORD=${REPLICA_PASSWORD};`]
       : []),
   ];
   const restic = [...settings, resticThroughLogin("replication.key")].join(" ");
   const store = { RESTIC_REPOSITORY: path, BACKUP_RESTIC: restic };
   const method = {
     ...byRestic(service, data, store, isPlain ? [] : secret),
-    isStandby: true,
+    standby: "restic" as const,
     lock: lockOf(service),
   };
   if (data.archiveMs === undefined) return { ...method, backup: saveAlone(data) };
@@ -169,7 +168,7 @@ ExecStart=${call("save")}
 ExecStartPost=${expire(data.keep)}
 ExecStartPost=${call("finish")}
 ExecStopPost=${call("after", data.hooks.after)}
-${programLines("save", data.kind)}`;
+${programInput("save", data.kind)}`;
 
 /** An empty ExecStartPost= resets the list, so `expire` is left out if it has no work. */
 const saveInTurn = (
@@ -187,24 +186,24 @@ const saveInTurn = (
     ...(keep.length > 0 ? [`ExecStartPost=${expire(keep)}`] : []),
     `ExecStartPost=${call("finish")}`,
     `ExecStopPost=${call("end_turn", hooks.after)}`,
-    programLines("archive", kind),
+    programInput("archive", kind),
   ].join("\n");
 
 const toBtrfsStandby = (service: string): Method => ({
-  isStandby: true,
+  standby: "btrfs",
   lock: lockOf(service),
   both: `Environment=BACKUP_TAG=${tagOf(service)}
-Environment=BACKUP_KEY=%t/flotilla-files/%n/replication.key BACKUP_SCRIPT=%t/flotilla-files/%n/${SCRIPT}`,
+Environment=BACKUP_KEY=%t/flotilla-files/%n/replication.key BACKUP_SCRIPT=%t/flotilla-files/%n/${BTRFS_SCRIPT}`,
   restore: `Environment=RESTORE_PROBLEM=/run/flotilla-restore/%n.problem
 ExecStart=/bin/bash $BACKUP_SCRIPT restore`,
   backup: `Environment=BACKUP_STOPPED=no BACKUP_KEEP=20
 RuntimeDirectory=%n
 RuntimeDirectoryMode=0700
 ExecStart=/bin/bash $BACKUP_SCRIPT save`,
-  files: [{ kind: "file", name: SCRIPT, text: btrfsScript() }],
+  files: [],
 });
 
-const isBtrfs = ({ files }: Method): boolean => files.some(({ name }) => name === SCRIPT);
+const isBtrfs = ({ standby }: Method): boolean => standby === "btrfs";
 
 /** Puts a step that reads the repository before the restore from the standby. */
 function withArchive(data: DataOptions, standby: Method, store: Repository): Method {
@@ -227,15 +226,15 @@ function withArchive(data: DataOptions, standby: Method, store: Repository): Met
 const commonText = (data: StoredData, method: Method): string =>
   [
     "Exclusive=yes",
-    ...method.files.map(({ name }) => `${name === SCRIPT ? "File" : "Secret"}=${name}`),
-    `ReplicationKey=${method.isStandby ? "yes" : "no"}
+    ...method.files.map(({ name }) => `Secret=${name}`),
+    `ReplicationKey=${method.standby ? "yes" : "no"}
 
 [Service]
 Type=oneshot
 TimeoutStartSec=3600
 TimeoutStopSec=5
 ${environment({ BACKUP_DIRECTORY: data.directory, BACKUP_MOUNTS: data.mounts?.join(":"), BACKUP_KIND: data.kind, BACKUP_LOCK: method.lock })}
-${method.isStandby ? "Environment=BACKUP_COPY=" : "UnsetEnvironment=BACKUP_COPY"}
+${method.standby ? "Environment=BACKUP_COPY=" : "UnsetEnvironment=BACKUP_COPY"}
 ${method.both}`,
   ].join("\n");
 
@@ -257,7 +256,7 @@ Restore=${service}
 ${commonText(data, method)}
 Environment=RESTORE_REQUEST=/run/flotilla-restore/%n
 RemainAfterExit=yes
-${data.mounts ? mounting : ""}${method.restore}${program ? `\n${programLines(program, data.kind)}` : ""}
+${data.mounts ? mounting : ""}${method.restore}${program ? `\n${programInput(program, data.kind)}` : ""}
 `;
 }
 

@@ -5,6 +5,7 @@
 #                                                prints KIND, STAY, BYTES, MODIFIED and PATH of each, separated by tabs
 #   directories.sh superseded DIRECTORY STAY     deletes the directory that the service last used in that placement
 #   directories.sh delete DIRECTORY PATH STAY    deletes PATH, unless its placement has changed since it was listed
+#   directories.sh damaged REPLICA               sets a replica aside
 set -euo pipefail
 shopt -s nullglob
 # In the C locale, findmnt escapes characters outside ASCII.
@@ -61,7 +62,7 @@ delete() { # PATH STAY
   fi
   exec 9<&-
   [[ $path != *.dataset ]] || directory=$path unmount_directories
-  if [[ $path = *.copies ]]; then
+  if [[ $path = *.copies || $path = *.copies.damaged-* ]]; then
     for snapshot in "$path"/{,.}[0-9]*/data; do btrfs -q subvolume delete "$snapshot"; done
   fi
   rm -rf --one-file-system "$path"
@@ -73,6 +74,7 @@ case $1 in
     describe data "$directory"
     for path in "$directory".before-* "$directory".incoming-* "$directory.failed-restore"; do describe set-aside "$path"; done
     for path in "$directory.copies" "${3:-}"; do describe snapshots "$path"; done
+    for path in "$directory".copies.damaged-* "${3:-$directory}".damaged-*; do describe set-aside "$path"; done
     # What the service left at its own paths before they were mounted.
     for mount in "${@:4}"; do
       for former in "$mount" "$mount.dataset"; do
@@ -86,6 +88,14 @@ case $1 in
     for path in "$directory" "$directory".before-*; do
       if [ -d "$path" ] && [ "$(stay_of "$path")" = "$3" ] && is_plain "$path"; then delete "$path" "$3"; fi
     done
+    ;;
+  damaged)
+    [ -d "$directory" ] || exit 0
+    # The first has the longest history. Keeping all would let a faulty disk fill itself.
+    earlier=("$directory".damaged-*)
+    for path in "${earlier[@]:1}"; do ! is_plain "$path" || delete "$path" 0; done
+    mv -T "$directory" "$directory.damaged-$(date +%Y%m%dT%H%M%S)"
+    sync -d "$(dirname "$directory")"
     ;;
   delete)
     is_plain "$3" || fail "$3 is a link or contains a mount point: delete it manually"

@@ -5,14 +5,17 @@ import { finalBackupBy, finalBackupUnitsOf, isBackupLeaving } from "../decisions
 import { withReplicationKey } from "../decisions/replication.ts";
 import { isDerived } from "../options/data.ts";
 import { dataSteps, markData, noteLastPlacement, noteMissedRuns, restoreProblemPath } from "./data-marks.ts";
+import { checkReplica, flushReplica } from "./replica-check.ts";
 import {
   authorizeReplication,
   deleteData,
   deleteSuperseded,
   inspectPool,
   listData,
+  setReplicaAside,
   watchPool,
 } from "./storage.ts";
+import { withSuppliedPrograms } from "./supplied-programs.ts";
 
 const operations = (bind: BindOperation, { checks, keyEdits }: SharedLimits) => {
   const deletions = limitConcurrency(1);
@@ -21,6 +24,9 @@ const operations = (bind: BindOperation, { checks, keyEdits }: SharedLimits) => 
     listData: bind(listData, 1),
     deleteData: bind(deleteData, deletions),
     deleteSuperseded: bind(deleteSuperseded, deletions),
+    checkReplica: bind(checkReplica, 1),
+    flushReplica: bind(flushReplica, 1),
+    setReplicaAside: bind(setReplicaAside, deletions),
     inspectPool: bind(inspectPool),
     authorizeReplication: bind(authorizeReplication, keyEdits),
   };
@@ -33,15 +39,17 @@ declare module "../../../core/machine/link.ts" {
 export const hooks: ScriptHooks = {
   operations,
   extendUnit: (view, given, machine) => {
-    const record = withReplicationKey(view, given);
+    const { backup, restores } = view.catalog.get(given.name)?.flotilla ?? {};
+    const supplied = backup || restores ? withSuppliedPrograms(given) : { record: given, steps: [] };
+    const record = withReplicationKey(view, supplied.record);
     const { environment, steps } = dataSteps(view, given.name, machine);
     const isFinal = finalBackupBy(view, given.name, machine)?.isDue === true;
     return {
       record,
-      steps,
+      steps: [...supplied.steps, ...steps],
       environment: [
         ...environment,
-        ...(record === given ? [] : ["BACKUP_RESTRICTED=yes"]),
+        ...(record === supplied.record ? [] : ["BACKUP_RESTRICTED=yes"]),
         ...(isFinal ? ["BACKUP_STOPPED=yes"] : []),
       ],
     };

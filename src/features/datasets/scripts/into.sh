@@ -35,7 +35,7 @@ send() {
   mkdir -m 700 "$SCRATCH" "$SCRATCH/out"
   exec 9>>"$BACKUP_LOCK"
   flock -s 9
-  [ -n "${BACKUP_SCRIPT:-}" ] || use_restic
+  method open
   expect_room_for_snapshot
   fetch
   exec 9>&-
@@ -162,7 +162,8 @@ receive() {
   if [ "$6" = yes ] && [ -n "${RESTORE_AFTER:-}" ] && [ "${RESTORE_VERIFY:-}" != yes ]; then echo "$5" >"$work/deferred"
   else rebuild "$5" "$6" "$7"
   fi
-  echo "$4" >"$work/origin"
+  sync -f "$work"
+  durable_write "$work/origin" echo "$4"
   trap - EXIT
 }
 
@@ -176,7 +177,7 @@ release_directory() {
 # The hook of a replica set swaps in DIRECTORY.staged. Prints the origin of the data.
 stage_for_replica_set() {
   rm -rf "$directory.staged"
-  mv -T "$work/data" "$directory.staged"
+  durable_rename "$work/data" "$directory.staged"
   cat "$work/origin"
   rm -rf "$work"
 }
@@ -198,7 +199,7 @@ swap() {
   before=$directory.before-$(date +%Y%m%dT%H%M%S)
   [ ! -e "$before" ] || before=$before.$$
   # An interrupted attempt may have renamed the directory already.
-  if [ -e "$directory" ] || [ ! -e "$work/before" ]; then echo "$before" >"$work/before"; fi
+  if [ -e "$directory" ] || [ ! -e "$work/before" ]; then durable_write "$work/before" echo "$before"; fi
   [ ! -e "$directory" ] || mv -T "$directory" "$before"
   mv -T "$work/data" "$directory"
   sync -f "$work" "${directory%/*}/"

@@ -5,7 +5,7 @@
 # $skipped, which restic does not save. An entry that cannot be read makes the listing differ from every other.
 list_tree() (
   cd "$1" || exit
-  output=$work/$2 below=.${BACKUP_MOUNTS:+$(first_path)}
+  listing=$work/$2 below=.${BACKUP_MOUNTS:+$(first_path)}
   set -- -name '.flotilla-shared-*'
   while IFS= read -r name; do
     # In a path, find lets a wildcard match a slash, and restic does not.
@@ -20,7 +20,7 @@ list_tree() (
 ${skipped:-}
 END
   { find . \( "$@" \) -prune -o -printf '%i %C@ %y %s %T@ %p\0' 2>"$work/errors" || printf 'error %s\0' "$(date +%s%N)"; } |
-    LC_ALL=C sed -z 's/%/%25/g; s/\n/%0A/g' | tr '\0' '\n' >"$output" && [ -s "$output" ]
+    LC_ALL=C sed -z 's/%/%25/g; s/\n/%0A/g' | tr '\0' '\n' >"$listing" && [ -s "$listing" ]
 )
 
 decode() { tr '\n' '\0' <"$work/$1" | LC_ALL=C sed -z 's/%0A/\n/g; s/%25/%/g'; }
@@ -67,8 +67,11 @@ read_directly() {
 # restic exits with 0 even if it could not replace the snapshot. An append-only store gets the new one, and keeps the former.
 confirm_snapshot() {
   await_check
-  set -- tag --set="$tag" --tag="$unchecked" latest
-  output=$({ restic "$@" || { restic unlock --remove-all --quiet; restic "$@"; }; } 2>&1) || { echo "$output" >&2; exit 1; }
+  if ! with_exclusive_lock tag --set="$tag" --tag="$unchecked" latest; then
+    # A backup from a mirror needs no exclusive lock, so later runs work beside a reader such as `restic mount`.
+    mkdir -p "$place/data"
+    exit 1
+  fi
   case $output in *'modified tags on 1 snapshots'* | *'modified 1 snapshots'*) return ;; esac
   id=$(query snapshots --no-lock --json --tag="$unchecked" latest | grep -oE '"short_id":"[0-9a-f]+"' | cut -d'"' -f4)
   query snapshots --no-lock --json --tag="$tag" | grep -qF "\"original\":\"${id:-none}" || fail backup-failed "$output"

@@ -3,11 +3,20 @@ import { shellScript } from "../../../util/shell-script.ts";
 import { dataKinds } from "../options/kinds.ts";
 
 const kindScripts = [...dataKinds.values()].flatMap(({ scripts }) => scripts);
-const save = ["restic", "layout", "pause", "snapshot", "mirror", "save"];
-const store = ["restic", "layout", "sqlite", "store", ...new Set(kindScripts)];
-const restore = ["restic", "layout", "mount", "restore"];
+const save = ["restic", "replica", "locks", "layout", "pause", "snapshot", "mirror", "save"];
+const store = [
+  "restic",
+  "replica",
+  "layout",
+  "sqlite",
+  "methods/restic",
+  "methods/btrfs",
+  "store",
+  ...new Set(kindScripts),
+];
+const restore = ["restic", "replica", "layout", "mount", "restore"];
 
-/** The scripts of each program, besides common.sh and those of the kind. */
+/** The scripts of each program, besides common.sh, durable.sh and those of the kind. */
 const programs = new Map(
   Object.entries({
     save,
@@ -17,6 +26,8 @@ const programs = new Map(
     mount: ["layout", "mount"],
     "restore-dump": ["restic", "ownership", "restore-dump"],
     "postgresql-start": ["ownership", "postgresql-start"],
+    replica: ["replica"],
+    "replica-check": ["restic", "replica", "replica-check"],
     request: ["request"],
     store,
     into: [...store, "request", "into"],
@@ -39,13 +50,16 @@ type Release = Readonly<Record<string, string>>;
 const scriptOf = (name: string, release: Release): string =>
   "src/backup/common.sh" in release
     ? (release[`src/backup/${name}.sh`] ?? "")
-    : shellScript(`features/datasets/scripts/${name}.sh`);
+    : shellScript(name === "durable" ? "util/durable.sh" : `features/datasets/scripts/${name}.sh`);
 
 /** The scripts that define the functions of a program. */
 export const programScripts = (program: string, kind = "files", release: Release = {}): string[] =>
-  ["common", ...lookUp(programs, program, "program"), ...lookUp(dataKinds, kind, "kind").scripts].map(
-    (name) => scriptOf(name, release),
-  );
+  [
+    "common",
+    "durable",
+    ...lookUp(programs, program, "program"),
+    ...lookUp(dataKinds, kind, "kind").scripts,
+  ].map((name) => scriptOf(name, release));
 
 /** A program for `sh -e`, without comments. Its first argument names the function to call. */
 export function programText(program: string, kind = "files", release: Release = {}): string {
@@ -54,6 +68,9 @@ export function programText(program: string, kind = "files", release: Release = 
     .filter((line) => !/^\s*(#|$)/.test(line));
   return [...lines, '"$@" </dev/null'].join("\n");
 }
+
+/** A program closes its standard input, and this keeps it as descriptor 5. */
+export const programWithInput = (program: string): string => `exec 5<&0\n${programText(program)}`;
 
 /**
  * Lines for [Service] that feed a program to each `/bin/sh -es FUNCTION` of the unit. The unit then needs no other file, so it

@@ -15,6 +15,16 @@ use_restic() {
   eval "${BACKUP_RESTIC:-}"
 }
 
+# restic does not sync its cache either, and some versions keep failing on a torn file. This runs once in each boot.
+repair_cache() (
+  [ ! -e "$BACKUP_LOCK.cache" ] && [ -d "${RESTIC_CACHE_DIR:-}" ] || exit 0
+  cd "$RESTIC_CACHE_DIR" || exit
+  set +f
+  stored_files [0-9a-f]* | corrupt_files | xargs -r rm -f
+  rm -f [0-9a-f]*/version
+  : >"$BACKUP_LOCK.cache"
+)
+
 # restore_snapshot SNAPSHOT OPTION... restic keeps the holes of sparse files from 0.15 on.
 restore_snapshot() {
   if command restic restore --help | grep -q -e --sparse; then set -- "$@" --sparse; fi
@@ -65,12 +75,14 @@ find_latest() {
   fi
 }
 
+has_mount_unit() { [ "$(systemctl show -P LoadState -- "$(systemd-escape --path --suffix=mount "$1")")" = loaded ]; }
+
 # A repository below an unmounted store would land on this machine's own disk, and be lost with it.
 expect_mounted() {
   path=$(readlink -m "$1") mounted=''
   while [ -n "$path" ]; do
     if mountpoint -q "$path"; then mounted=yes; break; fi
-    [ "$(systemctl show -P LoadState -- "$(systemd-escape --path --suffix=mount "$path")")" != loaded ] || break
+    ! has_mount_unit "$path" || break
     path=${path%/*}
   done
   [ -n "$mounted" ] || fail backup-unreachable "repository does not exist, and $1 is not on a mounted file system: mount the storage, or run flotillactl backup init"
@@ -80,6 +92,6 @@ expect_mounted() {
 create_repository() {
   if output=$(query cat config --no-lock 2>&1); then return; fi
   case $output in *'Is there a repository'*) ;; *) printf '%s\n' "$output" >&2; exit 1 ;; esac
-  case $RESTIC_REPOSITORY in /* | local:*) expect_mounted "${RESTIC_REPOSITORY#local:}" ;; esac
+  [ -n "${BACKUP_COPY:-}" ] || case $RESTIC_REPOSITORY in /* | local:*) expect_mounted "${RESTIC_REPOSITORY#local:}" ;; esac
   query init --quiet
 }

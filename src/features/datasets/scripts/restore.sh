@@ -50,6 +50,9 @@ replace_directory() {
   id='' time='' tags=$BACKUP_TAG${BACKUP_COPY:+,copy-$BACKUP_COPY}
   [ ! -s "$request" ] || read_request
   use_restic
+  repair_cache
+  # The standby may have lost power together with the service's machine.
+  [ -z "${BACKUP_COPY:-}" ] || recover_replica "${RESTIC_REPOSITORY:-}"
   ! mountpoint -q "$directory" || fail restore-mount-point "$directory is a mount point: back up a subdirectory instead"
   exec 9>>"$BACKUP_LOCK"
   flock -s -w 60 9 || fail backup-locked "old snapshots are being pruned"
@@ -80,6 +83,6 @@ replace_directory() {
   sync -f "$staging"
   if [ -e "$directory" ] && { [ -s "$request" ] || has_data "$directory"; }; then mv -T "$directory" "$directory.before-$(date +%Y%m%dT%H%M%S)"; fi
   [ ! -e "$directory" ] || rmdir "$directory"
-  mv -T "$restored" "$directory"
+  durable_rename "$restored" "$directory"
   [ ! -s "$request" ] || mv "$request" "$request.done"
 }

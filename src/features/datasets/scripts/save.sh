@@ -37,14 +37,26 @@ after() {
   if [ $# != 0 ]; then /bin/sh -ec "$1"; else hook "$BACKUP_KIND" after; fi
 }
 
-# The unit is exclusive, so every lock in its repository is stale, unless another service uses the same repository.
 claim_repository() {
-  [ -z "${BACKUP_COPY:-}" ] || query cat config --no-lock >/dev/null 2>&1 || query init --quiet
-  [ -z "${BACKUP_INIT:-}" ] || create_repository
+  repair_cache
+  [ -z "${BACKUP_COPY:-}${BACKUP_INIT:-}" ] || create_repository
   expect_own_repository
-  restic unlock --remove-all --quiet
+  remove_locks
   # shellcheck disable=SC2154
   case $all in *'"unchecked/'*) forget_unchecked ;; esac
+}
+
+# on_standby REQUEST... see replica.sh. A key of the user may permit only SFTP, so the leader syncs such a replica instead.
+on_standby() {
+  [ -n "${BACKUP_RESTRICTED:-}" ] && [ -n "${BACKUP_HOST:-}" ] || return 0
+  # shellcheck disable=SC2086 # $BACKUP_HOST is "-p PORT USER@ADDRESS"
+  output=$(ssh -n -F none -i "$BACKUP_FILES/replication.key" -o BatchMode=yes -o HostKeyAlias=copy -o UserKnownHostsFile=none \
+    -o "KnownHostsCommand=/bin/echo copy $BACKUP_HOST_KEY" -o ConnectTimeout=5 -o ServerAliveInterval=5 -o ServerAliveCountMax=2 \
+    $BACKUP_HOST restic "$@" 2>&1) && return
+  case $output in
+    *'this key only replicates'*) echo "warning: the standby cannot sync the replica: upgrade the cluster with flotillactl bootstrap" >&2 ;;
+    *) echo "$output" >&2; exit 1 ;;
+  esac
 }
 
 # `restic check` fails if a snapshot disappears. A long check must not delay the recovery point without limit.
@@ -82,7 +94,7 @@ call_restic() {
   while IFS= read -r path; do set -- "$@" "$path"; done <<END
 $(data_paths)
 END
-  in_view "$source" restic backup --quiet --tag="$tags" --exclude='.flotilla-shared-*' "$@"
+  in_view "$source" restic backup --quiet --tag="$tags" --host="${RESTIC_HOST:-$(uname -n)}" --exclude='.flotilla-shared-*' "$@"
 }
 
 # store SOURCE OPTION... saves a directory that does not change, or whose kind tolerates changes.
@@ -105,6 +117,7 @@ save_live() {
 # save [--exclude=PATTERN...]
 save() {
   use_restic
+  prepare_locks
   expect_no_link "$BACKUP_DIRECTORY"
   holds_data "$BACKUP_DIRECTORY" || fail backup-empty "${BACKUP_MOUNTS:-$BACKUP_DIRECTORY} is empty"
   [ ! -L "$BACKUP_DIRECTORY" ] || fail backup-link "$BACKUP_DIRECTORY is a symbolic link, which restic does not follow: specify its target instead"
@@ -142,19 +155,27 @@ save() {
   elif [ -n "$needs_pause" ]; then save_consistent "$@"
   else save_live "$@"
   fi
+  on_standby commit snapshot
 }
 
 # expire MINUTES POLICY... forgets old snapshots, and prunes every MINUTES. It is skipped while a snapshot is being read.
 expire() {
   use_restic
+  prepare_locks
   exec 9>>"$BACKUP_LOCK"
   flock -x -n 9 || return 0
   prune=''
   [ -n "$(find "$BACKUP_LOCK.pruned" -mmin "-$1" 2>/dev/null)" ] || prune=--prune
   shift
-  set -- forget --quiet --group-by= --tag="$BACKUP_TAG" $prune "$@"
-  restic "$@" || { restic unlock --remove-all --quiet; restic "$@"; }
-  [ -z "$prune" ] || : >"$BACKUP_LOCK.pruned"
+  [ -z "$prune" ] || on_standby retain
+  if ! with_exclusive_lock forget --quiet --group-by= --tag="$BACKUP_TAG" $prune "$@"; then
+    echo "warning: old snapshots are kept until the other process has released its lock" >&2
+    return
+  fi
+  [ -z "$output" ] || echo "$output"
+  [ -n "$prune" ] || return 0
+  on_standby commit prune
+  : >"$BACKUP_LOCK.pruned"
 }
 
 finish() {

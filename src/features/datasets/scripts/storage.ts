@@ -13,7 +13,7 @@ import { shellScript, withDurableWrites } from "../../../util/shell-script.ts";
 import type { Grant } from "../decisions/replication.ts";
 import { poolDirectory } from "../options/data.ts";
 import type { DatasetPaths } from "../state/dataset.ts";
-import { btrfsScript } from "./program.ts";
+import { btrfsScript, programText } from "./program.ts";
 
 /** A directory of a dataset on one machine. */
 export interface DataDirectory {
@@ -71,6 +71,10 @@ export async function deleteSuperseded(
   stay: number,
 ): Promise<void> {
   await run(connection, ["superseded", directory, String(stay)], DELETE_MS_MAX);
+}
+
+export async function setReplicaAside(connection: Connection, path: string): Promise<void> {
+  await run(connection, ["damaged", path], DELETE_MS_MAX);
 }
 
 interface PoolSpace {
@@ -178,9 +182,10 @@ const idOf = ({ unit }: Grant): string => createHash("sha256").update(unit).dige
 
 /** The files that the forced command of these grants needs. */
 export const accessFiles = (grants: readonly Grant[]): MachineFile[] => [
+  { path: `${accessDirectory}/replica.sh`, text: programText("replica") },
   {
     path: `${accessDirectory}/replica-access.sh`,
-    text: shellScript("features/replica-sets/scripts/replica-access.sh"),
+    text: shellScript("features/datasets/scripts/replica-access.sh"),
   },
   { path: `${accessDirectory}/btrfs-copy.sh`, text: btrfsScript() },
   ...grants.map((grant) => ({

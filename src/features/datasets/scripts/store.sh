@@ -1,20 +1,31 @@
 # shellcheck shell=sh
-# Reads the snapshots of a unit, in that unit's environment: with restic, or with the unit's $BACKUP_SCRIPT.
+# Reads the snapshots of a unit, in that unit's environment.
 # Readers take no restic lock, which would block backups. They hold $BACKUP_LOCK, which only delays pruning.
 
+# method VERB ARGUMENT... Each file in methods/ defines these verbs:
+#
+#   open                  prepares this shell for the others
+#   init                  creates the store
+#   list                  prints the snapshots, in restic's JSON format
+#   check                 fails if the store is inconsistent
+#   size ID               prints the bytes that `fetch` needs
+#   fetch ID DIRECTORY    extracts each directory of the snapshot under its full path
+#   uses_hooks            whether a snapshot holds the output of the kind's hooks, and not the database itself
+method() {
+  verb=$1
+  shift
+  if [ -n "${BACKUP_SCRIPT:-}" ]; then "btrfs_$verb" "$@"; else "restic_$verb" "$@"; fi
+}
+
 init() {
-  [ -z "${BACKUP_SCRIPT:-}" ] || fail backup-no-init "the first backup initializes the standby automatically"
-  use_restic
-  restic init
+  method open
+  method init
 }
 
 list() {
-  [ -z "${BACKUP_SCRIPT:-}" ] || exec bash "$BACKUP_SCRIPT" list
-  use_restic
-  restic snapshots --no-lock --json --tag="$BACKUP_TAG"
+  method open
+  method list
 }
-
-statistic() { echo "$statistics" | grep -o "$1\":[0-9]*" | cut -d: -f2 | grep . || echo 0; }
 
 # expect_room CODE DIRECTORY BYTES fails unless a twentieth of the disk would remain free.
 expect_room() {
@@ -23,19 +34,13 @@ expect_room() {
 }
 
 expect_room_for_snapshot() {
-  if [ -n "${BACKUP_SCRIPT:-}" ]; then need=$(bash "$BACKUP_SCRIPT" size "$id")
-  else
-    statistics=$(restic stats "$id" --no-lock --json)
-    need=$(($(statistic total_size) + 4096 * $(statistic total_file_count)))
-  fi
+  need=$(method size "$id")
   expect_room backup-no-room "$SCRATCH" "$need"
 }
 
 check() {
-  if [ -z "${BACKUP_SCRIPT:-}" ]; then
-    use_restic
-    (flock 7; restic check --no-lock --quiet) 7>>"$BACKUP_LOCK.check"
-  fi
+  method open
+  method check
   expect_room_for_snapshot
 }
 
@@ -43,9 +48,7 @@ check() {
 fetch() {
   cd "$SCRATCH" || exit
   rm -rf copy
-  if [ -n "${BACKUP_SCRIPT:-}" ]; then bash "$BACKUP_SCRIPT" fetch "$id" "$SCRATCH/copy"
-  else restore_snapshot "$id" --no-lock --target="$SCRATCH/copy"
-  fi
+  method fetch "$id" "$SCRATCH/copy"
   each_path expect_fetched
   echo "restored $(find copy -type f | wc -l) files, $(du -sk copy | cut -f1) KiB"
   cd "$SCRATCH/copy$(first_path)" || exit
@@ -92,8 +95,7 @@ rehearse() {
     echo "skipping the restore unit's after command: set verify_after=yes if the command changes nothing outside its working directory"
     own_hook='' restored=$saved
   fi
-  # A btrfs snapshot holds the database itself.
-  [ -z "${BACKUP_SCRIPT:-}" ] || restored=files
+  method uses_hooks || restored=files
   fetch
   warn_of_links
   if [ -n "$own_check" ]; then
@@ -103,7 +105,7 @@ rehearse() {
     # The check may have changed the copy.
     fetch
   fi
-  [ -n "${BACKUP_SCRIPT:-}" ] || must hook "$saved" inspect "$SCRATCH"
+  ! method uses_hooks || must hook "$saved" inspect "$SCRATCH"
   if [ -n "$own_hook" ]; then must env BACKUP_DIRECTORY="$PWD" RESTORE_REQUEST=/dev/null /bin/sh -ec "$own_hook"
   else must hook "$restored" restore "$SCRATCH" ''
   fi
@@ -133,8 +135,7 @@ stage() {
     cd "$staging$BACKUP_DIRECTORY" || exit
     if [ -n "${RESTORE_AFTER:-}" ]; then /bin/sh -ec "$RESTORE_AFTER"; else hook "$BACKUP_KIND" restore "$staging" "$2"; fi
   )
-  sync -f "$staging"
-  mv -T "$staging$BACKUP_DIRECTORY" "$BACKUP_DIRECTORY.staged"
+  durable_rename "$staging$BACKUP_DIRECTORY" "$BACKUP_DIRECTORY.staged"
 }
 
 print_output() {

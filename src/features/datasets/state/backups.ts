@@ -61,6 +61,8 @@ function noteSaved(ctx: ApplyContext, command: BackupSucceeded): Answer {
   const { unit, by, machine, startedAt, last } = command;
   if (!ctx.state.units.has(by)) return refused("stale-decision", `${by} no longer exists`);
   const before = ctx.state.backups.get(unit);
+  // restic skips the data that it believes a replica to have, so later snapshots share the damage.
+  if (last === undefined && ctx.state.newestData.get(unit)?.copy?.check?.damage) return done();
   // A run that began before the standby was chosen replicated to another machine.
   const chosenAt = ctx.state.newestData.get(unit)?.copy?.since;
   const isOld = [before?.at, chosenAt].some((at) => at != null && at >= startedAt);

@@ -49,6 +49,8 @@ export interface Standby {
   readonly number: number;
   /** When it was chosen, in milliseconds since the epoch. */
   readonly since: number;
+  /** Format 12: the last check of its replica, and the boot of the standby in which it began. */
+  readonly check?: { readonly bootId: string; readonly at: number; readonly damage: string | null };
 }
 
 /**

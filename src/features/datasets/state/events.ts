@@ -32,6 +32,7 @@ interface DatasetEvents {
   /** `failed` is the previous standby, if it is replaced because replication fails. */
   "copy-place": UnitOnMachine & { failed: string | null };
   "copy-away": UnitOnMachine;
+  "copy-damaged": UnitOnMachine & WithReason;
 }
 
 export const datasetWording: Wording<keyof DatasetEvents> = {
@@ -63,6 +64,8 @@ export const datasetWording: Wording<keyof DatasetEvents> = {
     `${unit} now replicates to machine ${machine}${describeFailedStandby(failed)}`,
   "copy-away": ({ unit, machine }) =>
     `replication of ${unit} is interrupted: its standby, machine ${machine}, is lost`,
+  "copy-damaged": ({ unit, machine, reason }) =>
+    `the replica of ${unit} on machine ${machine} is damaged, and does not count until it is rebuilt: ${reason}`,
 };
 
 export const keptAside = "the other instances keep their previous data with the suffix .before-TIMESTAMP";

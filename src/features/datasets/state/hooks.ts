@@ -11,8 +11,9 @@ import {
   withdrawConsent,
 } from "./dataset.ts";
 import { datasetWording } from "./events.ts";
+import { replicaCheckCommands } from "./replica-checks.ts";
 
-const commands = { ...datasetCommands, ...newestDataCommands, ...backupCommands };
+const commands = { ...datasetCommands, ...newestDataCommands, ...backupCommands, ...replicaCheckCommands };
 
 declare module "../../../core/cluster/command.ts" {
   interface Commands extends Readonly<typeof commands> {}

@@ -16,7 +16,7 @@ testUnless(missing("fish"))("btrfs replication reads a standby whose login is a 
   mkdirSync(`${here}/data.copies/${snapshot}/data`, { recursive: true });
   write(`data.copies/${snapshot}/data/file`, "kept");
   write("btrfs-copy.sh", btrfsScript());
-  write("replica-access.sh", shellScript("features/replica-sets/scripts/replica-access.sh"));
+  write("replica-access.sh", shellScript("features/datasets/scripts/replica-access.sh"));
   write("key.grant", `${here}/data\n\n`);
   write("btrfs", "#!/bin/sh\n");
   write("stat", "#!/bin/sh\ncase $2 in -c) echo btrfs ;; %i) echo 256 ;; *) echo 0 ;; esac");
@@ -48,7 +48,7 @@ test("btrfs replication works with the forced command of 0.5.0, which knows no m
   write("old/btrfs-copy.sh", 'echo "$*" >>"$0.log"; [ "$3" != receive ] || cat >>"$0.log"; echo answer');
   write(
     "old/access.sh",
-    shellScript("features/replica-sets/scripts/replica-access.sh").replace(' | "btrfs-marked "*', ""),
+    shellScript("features/datasets/scripts/replica-access.sh").replace(' | "btrfs-marked "*', ""),
   );
   write("old/key.grant", `${old}/data\n\n`);
   write("old/logger", "#!/bin/sh\n");

@@ -4,6 +4,7 @@
 set -euo pipefail
 here=${0%/*}
 { read -r directory; read -r repository; } <"$here/$1.grant"
+recovered=$here/$1.recovered # once in each boot
 
 fail() {
   # sshd discards the stderr of an SFTP session, so the reason also goes to the journal.
@@ -12,10 +13,18 @@ fail() {
   exit 1
 }
 
+need_repository() { [ -n "$repository" ] || fail "this dataset has no restic repository"; }
+
+in_repository() { # FUNCTION ARGUMENT... of replica.sh
+  need_repository
+  sh -e "$here/replica.sh" "$1" "$repository" "${@:2}" >&2
+}
+
 # The server's root directory contains only its libraries and the repository. It cannot create links or setuid files.
 serve_sftp() {
   local server
-  [ -n "$repository" ] || fail "this dataset has no restic repository"
+  need_repository
+  [ -e "$recovered" ] || { in_repository recover_replica && : >"$recovered"; }
   for server in /usr/{lib,libexec}/{openssh,ssh}/sftp-server ""; do [ ! -x "$server" ] || break; done
   [ -n "$server" ] || fail "sftp-server is not installed on $HOSTNAME"
   (umask 077; mkdir -p "$repository")
@@ -35,6 +44,8 @@ case ${2:-} in
     read -ra words <<<"$2"
     BACKUP_DIRECTORY=$directory exec bash "$here/btrfs-copy.sh" serve "${words[@]:1}"
     ;;
+  "restic commit snapshot" | "restic commit prune") in_repository commit_replica "${2##* }" ;;
+  "restic retain") in_repository retain_replica ;;
   *sftp*) serve_sftp ;;
   *) fail "this key only replicates $directory; a btrfs unit needs the current btrfs-copy.sh" ;;
 esac

@@ -1,0 +1,40 @@
+import { createHash } from "node:crypto";
+
+/**
+ * The backup programs that releases from 0.6.0 on have stored in units, by hash, each with the file that replaces it. The units of
+ * earlier releases lack settings that the present programs need: see known-faults.ts.
+ */
+const replacements: ReadonlyMap<string, string> = new Map([
+  ["9a8cc08bbe2bfbee", "save.files.sh"],
+  ["31bebf65487f4bab", "save.redis.sh"],
+  ["c8e9f9bee346235c", "save.postgresql.sh"],
+  ["c7db73e4a109987f", "save.mariadb.sh"],
+  ["b5fde5554bbd247a", "save.freeze.sh"],
+  ["4828b94bbb2fe501", "archive.files.sh"],
+  ["4d52352f70cffeda", "archive.redis.sh"],
+  ["1ac441a18586df50", "archive.postgresql.sh"],
+  ["12b1a7dedce2b078", "archive.mariadb.sh"],
+  ["e3a1c08135519932", "archive.freeze.sh"],
+  ["f3b185dcc400cad2", "restore.files.sh"],
+  ["7f4293f03d1db720", "restore.redis.sh"],
+  ["0c0bf5cde34652c1", "restore.postgresql.sh"],
+  ["1b0b128babe9f6bd", "restore.mariadb.sh"],
+  ["925dcc829b5bca56", "restore.freeze.sh"],
+  ["564d77b311d81d14", "restore-archive.files.sh"],
+  ["d28b8084cac2f610", "restore-archive.redis.sh"],
+  ["0fbf91c0f09e9b63", "restore-archive.postgresql.sh"],
+  ["b263837e432e9314", "restore-archive.mariadb.sh"],
+  ["c0685edd7b9cf191", "restore-archive.freeze.sh"],
+  ["e5b60d84326453b0", "mount.files.sh"],
+  ["3cbc5817d1b49bf1", "mount.redis.sh"],
+  ["71339e3dd4a6e925", "mount.postgresql.sh"],
+  ["ada0312c8080bf1f", "mount.mariadb.sh"],
+  ["74a913f73edf23e7", "mount.freeze.sh"],
+  ["abd3a6c8437fb43c", "btrfs-copy.sh"],
+]);
+
+export const programHash = (text: string): string =>
+  createHash("sha256").update(text).digest("hex").slice(0, 16);
+
+/** The file that replaces a stored program. A program that the user has edited has none. */
+export const replacementOf = (text: string): string | undefined => replacements.get(programHash(text));

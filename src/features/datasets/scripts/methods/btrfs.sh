@@ -1,0 +1,11 @@
+# shellcheck shell=sh
+# The verbs of store.sh for btrfs snapshots. $BACKUP_SCRIPT is the unit's btrfs-copy.sh.
+
+btrfs_open() { :; }
+btrfs_init() { fail backup-no-init "the first backup initializes the standby automatically"; }
+btrfs_list() { bash "$BACKUP_SCRIPT" list; }
+# btrfs verifies a snapshot while it is fetched.
+btrfs_check() { :; }
+btrfs_fetch() { bash "$BACKUP_SCRIPT" fetch "$@"; }
+btrfs_uses_hooks() { false; }
+btrfs_size() { bash "$BACKUP_SCRIPT" size "$1"; }

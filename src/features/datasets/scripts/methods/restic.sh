@@ -1,0 +1,16 @@
+# shellcheck shell=sh
+# The verbs of store.sh for a restic repository.
+
+restic_open() { use_restic; repair_cache; }
+restic_init() { restic init; }
+restic_list() { restic snapshots --no-lock --json --tag="$BACKUP_TAG"; }
+restic_check() { (flock 7; restic check --no-lock --quiet) 7>>"$BACKUP_LOCK.check"; }
+restic_fetch() { restore_snapshot "$1" --no-lock --target="$2"; }
+restic_uses_hooks() { true; }
+
+statistic() { echo "$statistics" | grep -o "$1\":[0-9]*" | cut -d: -f2 | grep . || echo 0; }
+
+restic_size() {
+  statistics=$(restic stats "$1" --no-lock --json) || return
+  echo $(($(statistic total_size) + 4096 * $(statistic total_file_count)))
+}

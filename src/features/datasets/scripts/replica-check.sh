@@ -1,0 +1,82 @@
+# shellcheck shell=sh
+# Checks a replica on its standby, where no cache of the source can hide damage. Backups continue meanwhile.
+# A damaged replica is set aside, so anything short of proof is an error and not a result.
+
+report() {
+  echo "$1"
+  exit 0
+}
+
+# restic_examine REPOSITORY
+restic_examine() {
+  recover_replica "$1"
+  cd "$1" || exit
+  # restic creates the key just before the configuration.
+  [ -s config ] || [ -z "$(stored_files keys)" ] || sleep 5
+  [ -e config ] || [ -n "$(stored_files keys snapshots)" ] || report empty
+  if [ ! -s config ] || [ -z "$(stored_files keys)" ]; then report "damaged: its configuration or key is missing"; fi
+  corrupt=$(stored_files keys snapshots index data | corrupt_files)
+  [ -z "$corrupt" ] || report "damaged: $(echo "$corrupt" | sed 1q) is corrupt"
+  [ -z "$password" ] || check_references
+  [ -n "$(stored_files snapshots)" ] || report empty
+}
+
+# Finds missing files. restic gets its own copy of the snapshots, because every backup forgets one.
+check_references() {
+  need_restic
+  view=$(mktemp -d /run/flotilla-replica-check.XXXXXX)
+  trap 'rm -rf "$view"' EXIT
+  indexes=$(stored_files index)
+  ln -s "$PWD/config" "$PWD/keys" "$PWD/index" "$PWD/data" "$view"
+  [ ! -d snapshots ] || cp -r snapshots "$view"
+  if output=$(RESTIC_PASSWORD=$password restic --repo="$view" check --no-lock --no-cache 2>&1); then return; fi
+  [ -z "$(echo "$indexes" | without "$(stored_files index)")" ] || fail backup-interrupted "the replica was pruned during its check"
+  case $output in
+    *'repository contains errors'* | *'LoadIndex returned errors'* | *'config or key'*'is damaged'*)
+      report "damaged: restic check found errors" ;;
+    *) fail backup-failed "$(echo "$output" | tail -n 3)" ;;
+  esac
+}
+
+# btrfs_examine DIRECTORY NUMBER reads the latest snapshot of that standby assignment, which makes btrfs verify its checksums.
+btrfs_examine() {
+  latest=$(find "$1" -mindepth 1 -maxdepth 1 -name "[0-9]*_*_$2_????-*" | sort | tail -n 1)
+  [ -n "$latest" ] || report empty
+  exec 7<"$latest"
+  flock -s 7
+  [ -d "$latest" ] || fail backup-interrupted "the snapshot was pruned during its check"
+  [ "$(stat -c %i "$latest/data" 2>/dev/null)" = 256 ] || report "damaged: its latest snapshot is missing"
+  property=$(btrfs property get -t subvol "$latest/data" ro)
+  [ "$property" = ro=true ] || report "damaged: its latest snapshot was made writable"
+  if output=$(btrfs -q send "$latest/data" 2>&1 >/dev/null); then return; fi
+  case $output in
+    *'Input/output error'* | *'needs cleaning'*) report "damaged: its latest snapshot cannot be read" ;;
+    *) fail backup-failed "$output" ;;
+  esac
+}
+
+# examine METHOD PATH NUMBER prints "intact", "empty" or "damaged: REASON". Descriptor 5 has restic's password, if that is known.
+examine() {
+  export LC_ALL=C PATH="$PATH:/usr/sbin:/sbin"
+  password=$(cat <&5)
+  renice -n 10 $$ >/dev/null
+  # An unmounted disk must not pass for a lost replica.
+  ! is_unmounted "$2" || fail backup-unreachable "the file system of $2 is not mounted"
+  [ -d "$2" ] || report empty
+  "$1_examine" "$2" "$3"
+  report intact
+}
+
+is_unmounted() {
+  while [ -n "$1" ] && ! mountpoint -q "$1"; do
+    ! has_mount_unit "$1" || return 0
+    set -- "${1%/*}"
+  done
+  return 1
+}
+
+# flush_replica REPOSITORY serves units that do not commit their snapshots.
+flush_replica() {
+  rm -f "$1/.committed"
+  sync -f "$1"
+}

@@ -1,0 +1,47 @@
+import { runScript } from "../../../core/machine/script.ts";
+import type { Connection } from "../../../core/machine/ssh/ssh.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import type { ReplicaLocation } from "../decisions/replica-checks.ts";
+import { programWithInput } from "./program.ts";
+
+/** `empty`: there is no snapshot, and nothing prevents one. */
+export type ReplicaCondition = "intact" | "empty" | { readonly damage: string };
+
+const CHECK_MS_MAX = 86_400_000;
+const FLUSH_MS_MAX = 600_000;
+const FAILURE = "data-command-failed";
+
+async function run(
+  connection: Connection,
+  args: readonly string[],
+  limitMs: number,
+  stdin = "",
+): Promise<string> {
+  const { stdout } = await runScript(connection, {
+    shell: "sh",
+    text: programWithInput("replica-check"),
+    isStrict: true,
+    args,
+    stdin,
+    limitMs,
+    failure: { code: FAILURE },
+  });
+  return stdout.trim();
+}
+
+/** Reads a replica on its standby. Rejects if that proves nothing. */
+export async function checkReplica(
+  connection: Connection,
+  { method, path, password }: ReplicaLocation,
+  assignment: number,
+): Promise<ReplicaCondition> {
+  const output = await run(connection, ["examine", method, path, String(assignment)], CHECK_MS_MAX, password);
+  if (output === "intact" || output === "empty") return output;
+  const damage = /^damaged: (.+)$/.exec(output)?.[1];
+  if (damage !== undefined) return { damage };
+  throw new FlotillaError(FAILURE, `unexpected output: ${output.slice(0, 200)}`, { at: connection.at });
+}
+
+export async function flushReplica(connection: Connection, path: string): Promise<void> {
+  await run(connection, ["flush_replica", path], FLUSH_MS_MAX);
+}

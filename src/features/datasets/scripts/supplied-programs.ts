@@ -1,0 +1,93 @@
+import { createHash } from "node:crypto";
+import { replacementOf } from "../../../compat/released-programs.ts";
+import type { UnitRecord } from "../../../core/cluster/state.ts";
+import { type Attachment, wholeText } from "../../../core/unit/attachment.ts";
+import { parseUnitWith, type Unit } from "../../../core/unit/unit.ts";
+import { isDerived } from "../options/data.ts";
+import { btrfsScript, programLines, programText } from "./program.ts";
+
+// The leader installs the programs of backup and restore units beside their other files. They are not stored, so an upgrade
+// replaces them without a new definition, which would restart the service. A run that is under way may execute its remaining steps
+// with the new program, so the functions that units call must keep their names and arguments.
+
+export const BTRFS_SCRIPT = "btrfs-copy.sh";
+
+const inputFrom = (file: string): string => `StandardInput=file:%t/flotilla-files/%n/${file}`;
+const INPUT = /^StandardInput=file:%t\/flotilla-files\/%n\/(([\w-]+)\.([\w-]+)\.sh)$/m;
+
+/** The line for [Service] that feeds a supplied program to each `/bin/sh -es FUNCTION` of a derived unit. */
+export const programInput = (program: string, kind: string): string => inputFrom(`${program}.${kind}.sh`);
+
+const callsBtrfsScript = (text: string): boolean => text.includes(`%n/${BTRFS_SCRIPT}`);
+
+/** A derived unit that also works under a leader of release 0.6.0, which supplies nothing. */
+export function withEmbeddedPrograms({ name, text, attachments }: Unit): Unit {
+  const embedded = text.replace(INPUT, (_line, _file, program, kind) => programLines(program, kind));
+  if (!callsBtrfsScript(text)) return parseUnitWith(name, embedded, attachments);
+  return parseUnitWith(name, embedded.replace("[X-Flotilla]\n", `$&File=${BTRFS_SCRIPT}\n`), [
+    ...attachments,
+    programFile(BTRFS_SCRIPT),
+  ]);
+}
+
+const programFiles = new Map<string, Attachment>();
+
+function programFile(name: string): Attachment {
+  const known = programFiles.get(name);
+  if (known) return known;
+  const [program = "", kind] = name.split(".");
+  const text = name === BTRFS_SCRIPT ? btrfsScript() : `${programText(program, kind)}\n`;
+  const file: Attachment = { kind: "file", name, text, mode: 0o644, isSecret: false };
+  programFiles.set(name, file);
+  return file;
+}
+
+/** The lines of a unit that hold its embedded program. */
+export const embeddedProgram = (text: string): string => text.match(/^StandardInput.*/gm)?.join("\n") ?? "";
+
+interface SuppliedUnit {
+  readonly record: UnitRecord;
+  /** Lines for its drop-in. */
+  readonly steps: readonly string[];
+}
+
+const supplied = new WeakMap<UnitRecord, SuppliedUnit>();
+
+/** Adds the present programs to a backup or restore unit that asks for them, or that has those of an earlier release. */
+export function withSuppliedPrograms(record: UnitRecord): SuppliedUnit {
+  const result = supplied.get(record) ?? supply(record);
+  supplied.set(record, result);
+  return result;
+}
+
+function supply(record: UnitRecord): SuppliedUnit {
+  const { name, text, files = [], filesVersion = 0 } = record;
+  const replacement = replacementOf(embeddedProgram(wholeText(text, files)));
+  const input = replacement ?? (isDerived(name) ? INPUT.exec(text)?.[1] : undefined);
+  const stored = files.find((file) => file.name === BTRFS_SCRIPT);
+  const needsScript = stored
+    ? replacementOf(stored.text) !== undefined
+    : isDerived(name) && callsBtrfsScript(text);
+  const names = [...(input ? [input] : []), ...(needsScript ? [BTRFS_SCRIPT] : [])];
+  if (names.length === 0) return { record, steps: [] };
+  const programs = names.map(programFile);
+  // Files are pushed again only when their version differs from that on the machine.
+  const version = createHash("sha256")
+    .update(programs.map((file) => file.text).join())
+    .digest()
+    .readUInt32BE();
+  return {
+    record: {
+      ...record,
+      files: [...files.filter((file) => !names.includes(file.name)), ...programs],
+      filesVersion: filesVersion + version,
+    },
+    steps: replacement ? [inputFrom(replacement)] : [],
+  };
+}
+
+/** Whether the program of a backup unit is recent enough to commit its snapshots on a restic standby. */
+export function commitsSnapshots(stored: UnitRecord): boolean {
+  const { text, files = [] } = withSuppliedPrograms(stored).record;
+  return [text, ...files.map((file) => file.text)].some((one) => one.includes("on_standby() {"));
+}

@@ -1,0 +1,150 @@
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { hostname, tmpdir } from "node:os";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { programText, programWithInput } from "../../../src/features/datasets/scripts/program.ts";
+import { resticFunction } from "../../../src/template/filter.ts";
+import { missing, skipFileIf } from "../../needs.ts";
+import { waitUntil } from "../../tools/rig/process.ts";
+
+// Locks, commits and checks of a repository, with this host's restic and without machines.
+
+skipFileIf(process.getuid?.() === 0 ? missing("restic") : "not running as root");
+
+const root = mkdtempSync(`${tmpdir()}/repository-`);
+const repository = `${root}/repository`;
+const env = {
+  PATH: process.env["PATH"],
+  RESTIC_PASSWORD: "of-the-test",
+  RESTIC_REPOSITORY: repository,
+  RESTIC_CACHE_DIR: `${root}/cache`,
+  BACKUP_RESTIC: resticFunction([], ""),
+  BACKUP_DIRECTORY: `${root}/data`,
+  BACKUP_LOCK: `${root}/lock`,
+  BACKUP_KIND: "redis",
+  BACKUP_TAG: "app",
+};
+function attempt(script, ...args) {
+  const options = { env, cwd: root, encoding: "utf8", input: env.RESTIC_PASSWORD };
+  const { status, stdout, stderr } = spawnSync("sh", ["-ec", script, "sh", ...args], options);
+  return { status, stdout: stdout.trim(), output: stdout + stderr };
+}
+function shell(...args) {
+  const { status, stdout, output } = attempt(...args);
+  assert.is(status, 0, output);
+  return stdout;
+}
+const saver = programText("save");
+function save(text) {
+  shell('echo "$1" >data/file', text);
+  shell(saver, "save");
+}
+const replica = (verb, ...args) => attempt(programText("replica"), `${verb}_replica`, repository, ...args);
+const examine = () =>
+  shell(`set -u; ${programWithInput("replica-check")}`, "examine", "restic", repository, "1");
+const latest = () => shell("restic --no-cache --no-lock dump latest $BACKUP_DIRECTORY/file");
+const tear = (folder) =>
+  shell('cd repository; find "$1" -type f | grep -vxFf .committed | xargs truncate -s 0', folder);
+const locks = () => readdirSync(`${repository}/locks`).filter((name) => name.length === 64);
+
+const children = [];
+/** Suspends a program once it has a lock. */
+async function suspended(script, ...args) {
+  const before = locks();
+  const child = spawn("sh", ["-ec", script, "sh", ...args], { env, stdio: "ignore", detached: true });
+  children.push(child);
+  await waitUntil(60_000, "it has a lock", () => {
+    for (const end = Date.now() + 20_000; Date.now() < end; )
+      if (locks().some((lock) => !before.includes(lock))) return process.kill(-child.pid, "SIGSTOP");
+    return false;
+  });
+  return child;
+}
+async function signal(child, name) {
+  children.splice(children.indexOf(child), 1);
+  process.kill(-child.pid, name);
+  await once(child, "exit");
+}
+
+test.before(() => {
+  shell("mkdir data; restic init");
+  save("first");
+  assert.is(replica("commit", "snapshot").status, 0);
+  shell("mv repository pristine");
+});
+const reset = () => void shell("rm -rf repository cache lock*; cp -a pristine repository");
+test.before.each(reset);
+test.after(async () => {
+  for (const child of [...children]) await signal(child, "SIGKILL");
+  rmSync(root, { recursive: true });
+});
+
+test("backups leave the lock of a live prune alone, and remove that of a dead one", async () => {
+  const prune = await suspended("exec restic prune");
+  const held = locks();
+  assert.match(attempt(saver, "save").output, "repository is already locked");
+  shell(saver, "expire", "1440", "--keep-last=1");
+  assert.equal(locks(), held);
+  await signal(prune, "SIGKILL");
+  save("second");
+  assert.is(latest(), "second");
+  assert.is(JSON.parse(shell("restic snapshots --json"))[1].hostname, hostname());
+});
+
+test("the lock that the unit has left on another machine is removed at once", async () => {
+  const elsewhere = `BACKUP_LOCK=$BACKUP_LOCK-other exec unshare --uts sh -ec 'hostname other; exec sh -ec "$@"' sh "$@"`;
+  await signal(await suspended(elsewhere, saver, "sh", "expire", "1440", "--keep-last=1"), "SIGKILL");
+  assert.is(locks().length, 1);
+  save("second");
+  assert.equal([locks(), latest()], [[], "second"]);
+});
+
+test("a torn cache does not fail the backups after a reboot", () => {
+  save("second");
+  shell("rm lock*; find cache -type f -exec truncate -s 0 {} +");
+  save("third");
+  assert.is(latest(), "third");
+});
+
+test("a torn transfer does not count, and leaves the last commit restorable", () => {
+  for (const folder of ["data", "index", "snapshots"]) {
+    save("second");
+    tear(folder);
+    if (folder === "data") assert.match(replica("commit", "snapshot").output, "backup-damaged");
+    else assert.is(replica("recover").status, 0);
+    assert.is(latest(), "first");
+    assert.match(replica("commit", "snapshot").output, "has lost the snapshot");
+  }
+  save("second");
+  assert.equal([examine(), latest()], ["intact", "second"]);
+});
+
+test("so does a torn prune", () => {
+  save("second");
+  for (const request of [["commit", "snapshot"], ["retain"]]) assert.is(replica(...request).status, 0);
+  shell(saver, "expire", "1440", "--keep-last=1");
+  tear("index");
+  assert.equal([examine(), latest()], ["intact", "second"]);
+});
+
+test("the check finds each kind of damage", () => {
+  for (const damage of [
+    "find . -type f -exec truncate -s 0 {} +",
+    "rm .committed; truncate -s 0 index/*",
+    "printf XXXX | dd conv=notrunc of=$(ls data/*/* | head -n 1)",
+    "printf XXXX | dd conv=notrunc of=config",
+    "rm $(ls data/*/* | head -n 1)",
+    "rm index/*",
+    "rm keys/*",
+  ]) {
+    reset();
+    shell(`cd repository; ${damage}`);
+    assert.match(examine(), /^damaged: /, damage);
+  }
+  shell("rm -r repository");
+  assert.is(examine(), "empty");
+});
+
+test.run();
