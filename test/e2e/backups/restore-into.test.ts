@@ -116,7 +116,7 @@ test("a copy that does not start or does not fit leaves the previous data", asyn
   assert.is(await sh("copy.service", state), "active\nmine");
   await sh(
     "copy.service",
-    "sync; fallocate -l $(($(df -B1 --output=avail /srv/local | tail -n 1) - 60000000)) /srv/local/filler",
+    "sync -f /srv/local; fallocate -l $(($(df -B1 --output=avail /srv/local | tail -n 1) - 60000000)) /srv/local/filler",
   );
   assert.match(await attempt(), /not enough space for the copy.*MiB required/);
   assert.is(await sh("copy.service", `rm /srv/local/filler; ${state}`), "active\nmine");

@@ -98,6 +98,7 @@ test("a machine behind ufw limit returns after its limit has tripped", async () 
     "-ec",
     `${rules}; ufw insert 1 allow from ${machine.address.replace(/\d+$/, "1")}; ${late}`,
   );
+  await machine.sync();
   await machine.kill();
   machine.switchOn();
   const view = async () =>

@@ -69,7 +69,7 @@ async function expectFailover(machine: Machine): Promise<void> {
 }
 
 test.before(async () => {
-  const put = 'printf %s "$0" >/usr/local/bin/writer && chmod 755 /usr/local/bin/writer';
+  const put = 'printf %s "$0" >/usr/local/bin/writer && chmod 755 /usr/local/bin/writer && sync -f /';
   await Promise.all(rig.machines.map((machine) => machine.exec("sh", "-c", put, writer)));
 });
 test.after.each(async () => {

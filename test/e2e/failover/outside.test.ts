@@ -27,6 +27,7 @@ async function install(machine: Machine): Promise<void> {
   await put("/usr/local/bin/writer", writer);
   await put("/etc/systemd/system/standin.service", `${service}[Install]\nWantedBy=multi-user.target\n`);
   await machine.exec("systemctl", "enable", "--now", "standin.service");
+  await machine.sync();
 }
 const lines = () => (existsSync(log) ? readFileSync(log, "utf8").trimEnd().split("\n") : []);
 const writesOn = (machine: Machine) => lines().at(-1) === machine.name;

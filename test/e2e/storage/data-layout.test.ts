@@ -115,7 +115,7 @@ test("a new service lands in the pool, and owns its directory", async () => {
 test("a kept service has its data after uninstall and a reboot", async () => {
   const home = await scene.home("app.service");
   await expect("uninstall", clusterFile, "--keep-services", "--yes");
-  await home.exec("sync");
+  await home.exec("sync", "-f", "/var/lib/db");
   await home.kill();
   await home.boot();
   await waitUntil(60_000, "it runs", () =>

@@ -24,7 +24,12 @@ const shell = (machine: Machine, script: string, ...args: string[]) =>
 async function put(template: string, settings: Readonly<Record<string, unknown>>): Promise<string> {
   const { name, text } = renderTemplate(await findTemplate(template), settings);
   for (const machine of rig.machines)
-    await shell(machine, 'printf %s "$2" >"/etc/systemd/system/$1"; systemctl daemon-reload', name, text);
+    await shell(
+      machine,
+      'printf %s "$2" >"/etc/systemd/system/$1"; sync -f /; systemctl daemon-reload',
+      name,
+      text,
+    );
   return name;
 }
 

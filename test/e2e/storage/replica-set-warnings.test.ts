@@ -7,10 +7,10 @@ import { postgresqlPackages, postgresqlPrograms } from "../fixtures/postgresql.t
 import { sqlOn, untilInSync } from "../fixtures/replica-set.ts";
 import { openScene } from "../fixtures/scene.ts";
 
-// systemd enforces IPAddressDeny= only with cgroup v2 and BPF.
-process.env["SYSTEMD_NSPAWN_UNIFIED_HIERARCHY"] = "1";
 const scene = await openScene(import.meta.url, "[lease]\nttl_ms = 8000\n", postgresqlPackages, {
   nspawnArguments: Array(3).fill(["--system-call-filter=bpf"]),
+  // systemd enforces IPAddressDeny= only with cgroup v2 and BPF.
+  hasCgroupV2: true,
 });
 await addDisks(scene.rig, "2G", "ext4");
 const TEMPLATE = "postgresql@.service.njk";

@@ -119,7 +119,7 @@ test("diff shows a moved tag, start leaves it alone, and apply releases it", asy
 });
 
 test("without the registry, apply keeps the image, and rollback and failover work, even after a prune", async () => {
-  await sh(m1, "systemctl disable --now docker-registry");
+  await sh(m1, "systemctl disable --now docker-registry; sync -f /");
   assert.match(await apply(), /1 unchanged[\s\S]*web:stable stays at sha256:.*connection refused/);
   await expect("rollback", "web.service");
   assert.is(await versionOf("web.service"), "one");

@@ -8,14 +8,14 @@ import { openTestRig } from "../../tools/rig/test-rig.ts";
 
 // Debian 13's Podman and its Quadlet generator, with an image that each machine builds from busybox.
 
-// Quadlet needs cgroup v2, also on a host that still mounts v1.
-process.env["SYSTEMD_NSPAWN_UNIFIED_HIERARCHY"] = "1";
 const rig = await openTestRig(import.meta.url, {
   machines: 3,
   releases: ["trixie"],
   packages: ["podman", "crun", "busybox-static"],
   // crun restricts a container's devices with a BPF program.
   nspawnArguments: Array(3).fill(["--system-call-filter=bpf"]),
+  // Quadlet needs cgroup v2, also on a host that still mounts v1.
+  hasCgroupV2: true,
 });
 const shared = rig.storage.directory;
 const write = (name: string, ...lines: string[]) =>

@@ -85,6 +85,7 @@ test("a machine that returns empty gets the artifacts, and unused artifacts are 
   const leader = await scene.leader();
   const machine = rig.machines.find((other) => other !== leader);
   await machine.exec("rm", "-r", STORE);
+  await machine.sync();
   await machine.vanish();
   await machine.boot();
   await waitUntil(LIMIT_MS, "it has the artifact", async () => (await storedOn(machine)).includes(hashOf(3)));

@@ -46,7 +46,7 @@ test("a resolver that comes later is pointed at the members, and tells other nam
   const network = "/etc/systemd/network/10-host0.network.d";
   await inShell(`mkdir -p ${network}; printf '[Network]\\nDNS=%s\\n' ${rig.hostAddress} >${network}/dns.conf
     ln -sf /run/systemd/resolve/stub-resolv.conf /etc/resolv.conf
-    networkctl reload; networkctl reconfigure host0; systemctl enable --now systemd-resolved`);
+    networkctl reload; networkctl reconfigure host0; systemctl enable --now systemd-resolved; sync -f /`);
   const home = await scene.home("web.service");
   await waitUntil(10_000, "it asks the members", async () => (await lookUp("web.flotilla")) === home.address);
   await expectOtherNames();

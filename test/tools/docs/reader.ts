@@ -64,6 +64,8 @@ export async function openReader(rig: Rig) {
     if (machines.length === 0) throw new Error(`there is no machine ${on}`);
     let output = "";
     for (const machine of machines) output += await machine.exec("bash", "-eo", "pipefail", "-c", script);
+    // A reader is slow enough for the kernel to write these changes before the next power cut.
+    for (const machine of machines) await machine.sync();
     return { status: 0, output };
   }
 

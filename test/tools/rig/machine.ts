@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
-import { limitMemory, setFrozen } from "./cgroup.ts";
+import { haltCgroup, limitMemory, setFrozen } from "./cgroup.ts";
 import type { Identity } from "./disk.ts";
 import { attachPort, bridgeOf, farBridgeOf, setCable, setWays } from "./network.ts";
 import { consoleTail, cutPower, powerOn, supervisorPid, sweep } from "./power.ts";
@@ -74,6 +74,8 @@ export interface Machine extends Identity {
   plug(): void;
   /** The whole machine stands still: a hung host, a paused virtual machine. */
   freeze(): void;
+  /** The same, without waiting for processes that are blocked in the kernel. */
+  halt(): void;
   thaw(): void;
   /** From here on a unit gets no more than so many bytes of memory besides what it has, until it is started again. */
   limitMemory(unit: string, bytes: number): void;
@@ -186,9 +188,16 @@ export function machineIn(
     unplug: () => setCable(fullName, false),
     plug: () => setCable(fullName, true),
     freeze: () => setFrozen(fullName, true),
+    halt: () => haltCgroup(fullName),
     thaw: () => setFrozen(fullName, false),
     limitMemory: (unit, bytes) => limitMemory(fullName, unit, bytes),
     exec: (...argv) => chassis.exec(argv),
   };
   return machine;
+}
+
+/** Cuts the power of these machines at the same moment, so that none notices the loss of another. */
+export async function vanishTogether(machines: readonly Machine[]): Promise<void> {
+  for (const machine of machines) machine.halt();
+  for (const machine of machines) await machine.vanish();
 }

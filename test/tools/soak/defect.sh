@@ -15,7 +15,7 @@ case "$1 $2" in
   # Another uid is no error of the operator, and the database may be running with it by now.
   ;;
 "add full")
-  # Any other directory is on the host's disk.
+  # Any other directory is on the root disk.
   mountpoint "$target"
   # A tmpfs is filled with the host's memory, so it is shrunk first.
   [ "$target" != /run ] || mount -o "remount,size=$(($(df -k --output=used /run | tail -n 1) + 1024))k" /run
@@ -34,3 +34,5 @@ case "$1 $2" in
   exit 2
   ;;
 esac
+# A power cut must undo neither a defect nor its repair.
+if [ "$2" = full ]; then sync -f "$target"; else sync -f /; fi

@@ -14,6 +14,7 @@ import { interruptions } from "./steps/interruptions.ts";
 import { logins } from "./steps/logins.ts";
 import { maintenance } from "./steps/maintenance.ts";
 import { mistakes } from "./steps/mistakes.ts";
+import { powerCuts } from "./steps/power.ts";
 import { recovery } from "./steps/recovery.ts";
 import { releases } from "./steps/releases.ts";
 import { replication } from "./steps/replication.ts";
@@ -37,6 +38,7 @@ const operation = [
   ...replication,
   ...datasets,
   ...logins,
+  ...powerCuts,
 ];
 
 export const steps = [...operation, ...administration, ...siteReleases];

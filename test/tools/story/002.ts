@@ -37,7 +37,7 @@ async function raise(): Promise<{ rig: Rig; cluster: Cluster; directory: string 
   // These machines have no systemd-resolved, which would be pointed at the members: all they ask is in the cluster's zone.
   const resolver = `${rig.machines.map(({ address }) => `nameserver ${address}\n`).join("")}options timeout:1 attempts:2\n`;
   for (const machine of rig.machines)
-    await machine.exec("sh", "-c", 'printf %s "$1" >/etc/resolv.conf', "sh", resolver);
+    await machine.exec("sh", "-c", 'printf %s "$1" >/etc/resolv.conf; sync -f /', "sh", resolver);
   return { rig, cluster, directory: `${rig.directory}/units` };
 }
 

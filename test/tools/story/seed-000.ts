@@ -29,7 +29,7 @@ export async function installServices(
   const enable = `systemctl enable --now ${Object.keys(services)
     .map((name) => `${name}.service`)
     .join(" ")}`;
-  await machine.exec("bash", "-ec", [put, ...files, enable].join("\n"));
+  await machine.exec("bash", "-ec", [put, ...files, enable, "sync -f /"].join("\n"));
 }
 
 /** A stand-in for Docker, with a daemon of its own, for the slow machines with kernels of their own. */

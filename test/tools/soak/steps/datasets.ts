@@ -2,7 +2,7 @@
 import { askStaging } from "../clients.ts";
 import { STAGING_PORT } from "../engines.ts";
 import { awaitBackup, claim, Stuck } from "../judge.ts";
-import { DB, dataDirectory, failoverSource, POOL_SETTING } from "../setup.ts";
+import { DB, dataDirectory, failoverSource, POOL_SETTING, type Setup } from "../setup.ts";
 import type { Site } from "../site.ts";
 import { sqliteUnit } from "../sqlite/unit.ts";
 import { repair } from "./faults.ts";
@@ -13,26 +13,34 @@ async function insist(site: Site, ...args: string[]) {
   if (!(await site.operator.attempt(...args))) throw new Stuck(`${args.join(" ")} fails on fit machines`);
 }
 
+export const canImport = ({ engine, hasPool }: Setup): boolean => engine === "sqlite" && !hasPool;
+
+export async function addPool(site: Site): Promise<void> {
+  site.operator.local("sed", "-i", `1a ${POOL_SETTING}`, "cluster.toml");
+  await insist(site, "bootstrap", "cluster.toml", "--yes");
+}
+
+export function claimPooled(site: Site): Promise<void> {
+  const { database, setup } = site;
+  site.isPooled = true;
+  return claim(site, "data import", async () => {
+    const type = await database.primary().exec("stat", "--file-system", "--format=%T", dataDirectory(setup));
+    return type.trim() === "btrfs" ? undefined : `${dataDirectory(setup)} is on ${type.trim()}`;
+  });
+}
+
 export const datasets: readonly Step[] = [
   {
     name: "import",
     weight: 2,
-    fits: ({ engine, hasPool }) => engine === "sqlite" && !hasPool,
+    fits: canImport,
     run: async ({ site }) => {
-      const { operator, database, setup } = site;
       // A second import may be refused, but must do no harm.
-      if (site.isPooled) return operator.attempt("data", "import", DB, "--yes");
+      if (site.isPooled) return site.operator.attempt("data", "import", DB, "--yes");
       await repair(site);
-      operator.local("sed", "-i", `1a ${POOL_SETTING}`, "cluster.toml");
-      await insist(site, "bootstrap", "cluster.toml", "--yes");
+      await addPool(site);
       await insist(site, "data", "import", DB, "--yes");
-      site.isPooled = true;
-      return claim(site, "data import", async () => {
-        const type = await database
-          .primary()
-          .exec("stat", "--file-system", "--format=%T", dataDirectory(setup));
-        return type.trim() === "btrfs" ? undefined : `${dataDirectory(setup)} is on ${type.trim()}`;
-      });
+      return claimPooled(site);
     },
   },
   {

@@ -52,7 +52,7 @@ export const defects: readonly Step[] = [
   {
     name: "full-disk",
     weight: 3,
-    // Without a pool, a StateDirectory= or a volume is on the host's disk.
+    // Without a pool, a StateDirectory= or a volume is on the root disk.
     fits: (setup) =>
       setup.data === "copied" && (setup.hasPool === true || !(hasStateDirectory(setup) || setup.isCompose)),
     run: async (turn) => {
@@ -84,7 +84,7 @@ async function canFailOver({ setup, hosts, database, defect, operator }: Site) {
   return isRecent(snapshots.at(-1)?.time) && isRecent(backup?.at);
 }
 
-const afterFault = ({ data }: Setup): Expectation => ({
+export const afterFault = ({ data }: Setup): Expectation => ({
   consent: { kind: data === "copied" ? "failover" : "none" },
 });
 

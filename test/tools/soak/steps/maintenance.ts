@@ -13,6 +13,15 @@ const claimPrimary = (site: Site, command: string, isRight: (machine: string) =>
     return isRight(name) ? undefined : `the last write went to ${name}`;
   });
 
+export async function claimVersion(site: Site, version: string): Promise<void> {
+  await claim(site, "bootstrap", async () => {
+    for (const member of site.rig.machines.filter(({ kernel }) => kernel === "host"))
+      if (!(await member.exec("flotillactl", "version")).includes(version))
+        return `${member.name} does not have version ${version}`;
+    return undefined;
+  });
+}
+
 async function backUpAndRestore(site: Site, source = [DB]) {
   const backupBeganMs = Date.now();
   if (!(await change(site, "backup", "run", ...source))) return;
@@ -85,12 +94,7 @@ export const maintenance: readonly Step[] = [
       const version = `99.0.${serial}`;
       site.operator.installVersion(version);
       if (!(await site.operator.attempt("bootstrap", "cluster.toml", "--yes"))) return;
-      await claim(site, "bootstrap", async () => {
-        for (const member of site.rig.machines.filter(({ kernel }) => kernel === "host"))
-          if (!(await member.exec("flotillactl", "version")).includes(version))
-            return `${member.name} does not have version ${version}`;
-        return undefined;
-      });
+      await claimVersion(site, version);
     },
   },
   {

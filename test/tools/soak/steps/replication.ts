@@ -19,6 +19,18 @@ export async function boot({ operator }: Site, machine: Machine) {
   await machine.boot();
 }
 
+/** The standby reboots, and has lost the files that match `wiped`. */
+export async function wipe(site: Site, standby: Machine, wiped: string): Promise<void> {
+  await site.operator.on(
+    standby,
+    "sh",
+    "-c",
+    `systemctl kill --signal=STOP 'db@*'; rm -rf /srv/local/${wiped}; sync -f /srv/local`,
+  );
+  await cut(site, standby);
+  await boot(site, standby);
+}
+
 /** Resolves when a process on the machine has a command line that matches, or after 20 s. */
 const untilRuns = (machine: Machine, pattern: string) =>
   machine.exec(
@@ -58,13 +70,6 @@ export const replication: readonly Step[] = [
     await judge(site, { absent: primary });
     await boot(site, primary);
   }),
-  step("all-power-cut", async ({ site, choice }) => {
-    await Promise.all(site.hosts.map((machine) => cut(site, machine)));
-    const delays = site.hosts.map(() => choice.between(0, 4_000));
-    await Promise.all(
-      site.hosts.map((machine, index) => sleep(delays[index]).then(() => boot(site, machine))),
-    );
-  }),
   step("leader-in-election", async (turn, primary) => {
     const { site, choice } = turn;
     // The leader is lost just when a hook runs this verb: while sealing, promoting, or attaching the standbys.
@@ -81,14 +86,7 @@ export const replication: readonly Step[] = [
   step("wiped-standby", async (turn, primary) => {
     const [{ site, choice }, standby] = [turn, otherHost(turn)];
     const wiped = choice.among(["db-data*", "db-data"]);
-    await site.operator.on(
-      standby,
-      "sh",
-      "-c",
-      `systemctl kill --signal=STOP 'db@*'; rm -rf /srv/local/${wiped}; sync -f /srv/local`,
-    );
-    await cut(site, standby);
-    await boot(site, standby);
+    await wipe(site, standby, wiped);
     if (choice.isTrue(0.5)) return;
     // The other standby alone must not be promoted.
     await cut(site, primary);
@@ -109,21 +107,6 @@ export const replication: readonly Step[] = [
     );
     await sleep(choice.between(0, 5_000));
     await repair(site);
-  }),
-  step("power-cut-in-rewind", async ({ site, choice }, primary) => {
-    primary.partition();
-    site.operator.note(`just rig partition ${primary.name}`);
-    await sqlOn(
-      primary,
-      "SET synchronous_commit = local",
-      "DROP TABLE IF EXISTS diverged; CREATE TABLE diverged ()",
-    ).catch((error) => site.operator.note(`# the lease ended first: ${error}`));
-    await judge(site, { absent: primary });
-    primary.heal();
-    await untilRuns(primary, "pg_rewin[d]");
-    await sleep(choice.between(0, 300));
-    await cut(site, primary);
-    await boot(site, primary);
   }),
   step("server-crash", ({ site }, primary) =>
     site.operator.on(primary, "systemctl", "kill", "--signal=KILL", "db@*"),
