@@ -109,7 +109,7 @@ const imageOf = (options: Plan["options"], index: number): string =>
 const jumpHostImage = ({ releases }: Plan["options"]): string => baseImage(releases[0] as Release);
 
 const MOST_MACHINES = 30;
-const DEFAULT_DISK_GB = 32;
+const DEFAULT_DISK_GB = 64;
 const mountNfs = new URL("./mount.nfs.sh", import.meta.url).pathname;
 
 /** The rigs that this process takes down when it ends. */

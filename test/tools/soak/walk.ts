@@ -19,7 +19,7 @@ export interface Tally {
 
 interface WalkOptions extends Omit<SiteOptions, "note" | "report"> {
   readonly isVerbose: boolean;
-  readonly log: Log;
+  readonly log: Pick<Log, "print" | "record">;
   /** The command that repeats the first `steps` steps. */
   readonly replay: (steps: number) => string;
 }
