@@ -11,6 +11,7 @@ import { readContexts, writeContexts } from "../../../src/cli/connection/context
 import { sudoFiles } from "../../../src/core/machine/files/files.ts";
 import { dropKeysScript } from "../../../src/core/machine/ssh/keys.ts";
 import { publicKeyOf, readSshIdentity } from "../../../src/daemon/keys.ts";
+import { programScripts } from "../../../src/features/datasets/scripts/program.ts";
 import { renderArgument } from "../../../src/template/settings.ts";
 import { shellScript } from "../../../src/util/shell-script.ts";
 import { localConnection } from "../../bootstrap/local-connection.ts";
@@ -163,6 +164,55 @@ test("durable_write keeps the mode, and changes nothing if its command fails", a
   assert.is(await steps.runStep(connection, script), "640\n");
   cutPower();
   assert.is(read("file"), "new\n");
+});
+
+/** Calls the functions of PostgreSQL's scripts as root, with an instance's directory that holds a commit. */
+function onInstance(commands: string): void {
+  prepare("rm -rf pg; mkdir -p pg/db/pgdata pg/db.new pg/db.replica; echo commit >pg/db/pgdata/file");
+  const parts = ["state", "rebuild"].map((name) =>
+    shellScript(`features/replica-sets/scripts/postgresql/${name}.sh`),
+  );
+  const setUp = "run=$PWD as_postgres=(); load_state; disk=1 data=1; save_state; sync -f .";
+  execFileSync(
+    "bash",
+    [
+      "-c",
+      [...programScripts("postgresql-start", "postgresql-replicated"), ...parts, setUp, commands].join("\n"),
+    ],
+    {
+      cwd: `${root}/pg`,
+      env: { PATH: process.env["PATH"], FLOTILLA_UNIT: "db@1.service", PG_DIRECTORY: `${root}/pg/db` },
+    },
+  );
+  cutPower();
+}
+
+test("data that a clone sets aside do not return to a directory that is marked as disposable", () => {
+  onInstance('contents() { echo own; }; rm() { exit; }; swap_in "$PG_DIRECTORY.new" keep');
+  assert.match(read("pg/db.replica/state"), /^1 0 0 no /);
+  assert.is(String(prepare("cat pg/db.before-*/pgdata/file")), "commit\n");
+});
+
+test("an instance that is recorded as rewound is a standby", () => {
+  onInstance("rewind() { :; }; rebuild rewind 2 1 primary");
+  assert.match(read("pg/db.replica/state"), /^1 0 2 recovering /);
+  assert.ok(existsSync(`${root}/pg/db/pgdata/standby.signal`));
+});
+
+test("a new database keeps its name", () => {
+  const imitations =
+    'major_version() { echo 15; }; chown() { :; }; run_as_postgres() { mkdir "$3"; }; confined() { shift; "$@"; }';
+  onInstance(`${imitations}; create "$PWD/new" /programs`);
+  assert.match(read("pg/new/pgdata/pg_hba.conf"), "scram-sha-256");
+});
+
+test("a segment that bridges two timelines is not left empty", () => {
+  const segment = "1".padStart(24, "0");
+  const server = `pg() { if [ "$1" = psql ]; then echo ${"2".padStart(24, "0")}; else "$@"; fi; }`;
+  onInstance(
+    `${server}; mkdir -p pgdata/pg_wal; echo commit >pgdata/pg_wal/${segment}; pg_save_bridge; sync -d bridge`,
+  );
+  assert.is(String(prepare(`gzip -dc <pg/bridge/${segment}`)), "commit\n");
 });
 
 test.run();

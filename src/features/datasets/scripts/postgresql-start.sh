@@ -97,8 +97,7 @@ create() {
   run_as_postgres "$2/initdb" -D "$1/pgdata.new" --encoding=UTF8 --locale=C.UTF-8 --data-checksums \
     --auth-local=peer --auth-host=scram-sha-256 ${password:+"--pwfile=$password"}
   confined postgres sh -c 'echo "host all all all scram-sha-256" >>pgdata.new/pg_hba.conf'
-  sync -f .
-  mv -T pgdata.new pgdata
+  durable_rename pgdata.new pgdata
 }
 
 # databases_script FILE... prints a script for psql's standard input. For each file NAME.password, the script creates the role and

@@ -12,10 +12,10 @@ pg_save_bridge() {
   pg mkdir -p bridge
   for name in $(pg ls pgdata/pg_wal | awk -v current="${current#????????}" \
     '/^[0-9A-F]+\.history$/ || (length($0) == 24 && /^[0-9A-F]+$/ && substr($0, 9) "" < current "")'); do
-    if [ -e "bridge/$name" ] || [ -e "wal/$name" ]; then continue; fi
+    if [ -s "bridge/$name" ] || [ -e "wal/$name" ]; then continue; fi
     # A checkpoint may have removed the segment meanwhile.
     # shellcheck disable=SC2016
-    pg sh -c 'gzip -1 <"pgdata/pg_wal/$1" >bridge/new && mv bridge/new "bridge/$1"' bridge "$name" || echo "$name is gone"
+    pg sh -c 'gzip -1 <"pgdata/pg_wal/$1" >bridge/new && sync -d bridge/new && mv bridge/new "bridge/$1"' bridge "$name" || echo "$name is gone"
   done
 }
 

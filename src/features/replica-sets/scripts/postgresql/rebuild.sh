@@ -33,6 +33,8 @@ rebuild() {
   esac
   "${as_postgres[@]}" rm -f "$PG_DIRECTORY/pgdata/postmaster.opts"
   "${as_postgres[@]}" touch "$PG_DIRECTORY/pgdata/standby.signal"
+  # save_state overwrites its file in place, which commits no other change of the file system.
+  sync -f "$PG_DIRECTORY"
   lock
   data=$order_data epoch=$order_epoch born=$(birth) complete=yes ran_outside=no standby_epoch=''
   [ -z "$host" ] || complete=recovering standby_epoch=$epoch
@@ -63,11 +65,10 @@ swap_in() {
   local old
   old=$PG_DIRECTORY.before-$(date +%Y%m%dT%H%M%S)
   sync -f "$1"
-  if has_data "$PG_DIRECTORY" && ! may_discard "$2"; then mv -T "$PG_DIRECTORY" "$old"; fi
+  if has_data "$PG_DIRECTORY" && ! may_discard "$2"; then durable_rename "$PG_DIRECTORY" "$old"; fi
   mark_incomplete
   rm -rf --one-file-system "$PG_DIRECTORY"
-  mv -T "$1" "$PG_DIRECTORY"
-  sync -f "$PG_DIRECTORY"
+  durable_rename "$1" "$PG_DIRECTORY"
 }
 
 # add_replication_role DIRECTORY
