@@ -11,6 +11,14 @@ export function sharedKeyOf(unitText: string): string | undefined {
   return (btrfsKey.exec(unitText) ?? (hasPath ? resticKey.exec(unitText) : null))?.[0];
 }
 
+export function sharedKeyWarnings(unitText: string): string[] {
+  const key = sharedKeyOf(unitText);
+  if (key === undefined) return [];
+  return [
+    `${key} lets root on any one machine log in as root on all machines; for a restricted key, set follow=cluster in both the backup and the restore unit`,
+  ];
+}
+
 /** The unit as follow=cluster renders it. */
 export function withManagedKey(unitText: string, key: string): string {
   const withoutKey = (_: string, secrets: string): string => {

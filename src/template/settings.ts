@@ -1,5 +1,6 @@
 import { basename, dirname, join } from "node:path";
 import { readReleases } from "../compat/released-templates.ts";
+import { sharedKeyWarnings } from "../compat/shared-key.ts";
 import { FlotillaError } from "../util/error.ts";
 import { readSettings } from "../util/text-file.ts";
 import { parseToml } from "../util/toml.ts";
@@ -30,10 +31,11 @@ export async function renderArgument(
   const files = template.files.map((name) => join(dirname(template.source), name));
   const set = Array.isArray(sets) ? parseSets(sets) : (sets as Settings);
   const settings = { ...values, ...set };
+  const rendered = renderTemplate(template, settings);
   return {
-    ...renderTemplate(template, settings),
+    ...rendered,
     files,
-    warnings: splitWarnings(template.parameters, settings),
+    warnings: [...splitWarnings(template.parameters, settings), ...sharedKeyWarnings(rendered.text)],
     earlier: () => renderEarlier(template, set, values, valuesFile),
   };
 }

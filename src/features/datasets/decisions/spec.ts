@@ -166,7 +166,7 @@ export function backupRolesOf({ state, catalog }: View, name: string): BackupRol
   const [by, another] = backupUnits;
   if (by === undefined)
     throw new FlotillaError("backup-none", `${name} has no backup unit`, {
-      hint: "add a unit with Backup= in [X-Flotilla]; see flotillactl templates backup.service",
+      hint: "add Data= with DataBackup= or DataStandby=yes to the service's [X-Flotilla]; for an instance, see flotillactl templates backup.service",
     });
   if (another !== undefined)
     throw new FlotillaError(

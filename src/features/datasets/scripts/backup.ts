@@ -128,7 +128,7 @@ const explanations: readonly Explanation[] = [
     code: "backup-no-pause",
     says: /backup-no-pause:/,
     message: "no consistent snapshot could be taken because the service's cgroup could not be frozen",
-    hint: "freezing requires cgroup v2, and fails while a process waits for unresponsive storage; on btrfs no pause is needed",
+    hint: "freezing requires cgroup v2, and fails while a process waits for unresponsive storage",
   },
   {
     code: "backup-link",
@@ -179,13 +179,13 @@ const explanations: readonly Explanation[] = [
     code: "backup-password",
     says: /wrong password or no key found|Resolving password failed|empty password/i,
     message: "the repository password is wrong or missing",
-    hint: "correct RESTIC_PASSWORD in the secret file, then run flotillactl load --replace on both the backup and the restore unit",
+    hint: "correct RESTIC_PASSWORD in the secret file, then apply the service again; without Data=, run flotillactl load --replace on its backup and restore units",
   },
   {
     code: "backup-repository-unnamed",
     says: /Please specify repository location/,
     message: "no repository location is configured",
-    hint: "render the unit with --set repository=..., or set RESTIC_REPOSITORY= in its secret file, then submit it with --replace",
+    hint: "name it in DataBackup= or as RESTIC_REPOSITORY= in the secret file, then apply the service again; the template backup.service takes --set repository=",
   },
   {
     code: "backup-store-denied",
@@ -244,7 +244,7 @@ const explanations: readonly Explanation[] = [
     code: "backup-store-failing",
     says: /server response unexpected: 5\d\d|returned error, retrying/i,
     message: "the storage backend reported read or write errors: it may be full or faulty",
-    hint: "check the storage backend; restic retries for up to 15 minutes, or until the unit's limit_s timeout",
+    hint: "check the storage backend; restic retries for up to 15 minutes, or until the backup unit times out",
   },
   {
     code: "backup-not-allowed",
@@ -256,7 +256,7 @@ const explanations: readonly Explanation[] = [
     code: "backup-timeout",
     says: /backup-timeout:|result 'timeout'|timed out/i,
     message: "the operation timed out, or the storage backend is not responding",
-    hint: "increase --timeout; for a backup run, also increase the template's limit_s parameter",
+    hint: "check the storage backend, or increase --timeout; a unit from the template backup.service also ends after its limit_s",
   },
 ];
 
