@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import type { Client } from "../../api/client/client.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { atLeast } from "../../cli/arguments/change-options.ts";
 import { tellOnInterrupt } from "../../cli/exit.ts";
@@ -20,6 +21,17 @@ interface UpgradeOptions {
   readonly json?: boolean;
 }
 
+interface Faulty {
+  readonly name: string;
+  readonly service: string;
+  readonly text: string;
+  readonly files: NonNullable<UnitView["files"]>;
+  readonly fault: string;
+  /** Otherwise it is a service with Data=, whose units the leader derives again. */
+  readonly isExplicit: boolean;
+  readonly restarts: readonly string[];
+}
+
 /** Replaces the backup and restore units that have a known fault. They keep their names, settings, passwords and snapshots. */
 async function upgradeBackups(
   session: Session,
@@ -27,48 +39,112 @@ async function upgradeBackups(
   options: UpgradeOptions,
 ): Promise<void> {
   const { client, signal } = session;
+  const faulty = await findFaulty(client, given);
+  if (!options.json) for (const { name, fault } of faulty) print(`${name}: ${fault}`);
+  if (faulty.length === 0) tell("No backup or restore unit needs an upgrade");
+  const failures = new Map<string, FlotillaError>();
+  const accepted = (): Faulty[] => faulty.filter(({ service }) => !failures.has(service));
+  const forEachService = async (step: typeof check): Promise<void> => {
+    for (const service of new Set(accepted().map((one) => one.service)))
+      try {
+        await step(
+          client,
+          service,
+          faulty.filter((one) => one.service === service && one.isExplicit),
+        );
+      } catch (error) {
+        if (signal.aborted || !(error instanceof FlotillaError)) throw error;
+        failures.set(service, error);
+        tell(`Cannot upgrade ${service}: ${error.message}${error.hint ? `; ${error.hint}` : ""}`);
+      }
+  };
+  const restarted = (): string[] => accepted().flatMap(({ restarts }) => restarts);
+  await forEachService(check);
+  if (restarted().length > 0) tell(`The upgrade restarts ${restarted().join(", ")}`);
+  if (accepted().length > 0 && !options.dryRun) {
+    await requireConsent("Upgrade these units", options.yes, signal);
+    await tellOnInterrupt("the units may have been replaced", forEachService(replace));
+    const wait = {
+      names: restarted(),
+      goal: "launched",
+      timeoutMs: options.timeout * 1000,
+      isPatient: true,
+    } as const;
+    if (wait.names.length > 0) await expectGoal(session, wait);
+    reportUpgraded(accepted());
+  }
+  if (options.json)
+    printJson(
+      faulty.map(({ name, service, fault, restarts }) => {
+        const error = failures.get(service)?.message;
+        return { unit: name, fault, restarts: error ? [] : restarts, error };
+      }),
+    );
+  const [first] = failures.values();
+  if (first)
+    throw new FlotillaError(
+      first.code,
+      `the backups of ${[...failures.keys()].join(", ")} still need an upgrade`,
+      {
+        hint: "correct the problems above, and run flotillactl backup upgrade again",
+      },
+    );
+}
+
+async function findFaulty(client: Client, given: readonly string[]): Promise<Faulty[]> {
   const named = given.length === 0 ? undefined : (await selectUnits(client, given)).map(({ name }) => name);
   const { units } = await client.units({ text: true });
-  const faulty = units.flatMap(({ name, text = "", files = [], knownFault: reported }) => {
+  return units.flatMap(({ name, text = "", files = [], knownFault: reported }) => {
     if (isDerived(name)) return [];
-    // Without a role, it is a service with Data=, whose units the leader derives again.
     const [, role, service = name] = /^(Backup|Restore)=(\S+)/m.exec(text) ?? [];
     const fault = role ? upgradableFault(text) : reported;
     const isMeant = named?.some((other) => other === name || other === service) ?? true;
+    if (!fault || !isMeant) return [];
     const restarts =
       role !== "Backup" && units.some((unit) => unit.name === service && unit.desired === "launched");
-    return fault && isMeant ? [{ name, text, files, fault, role, restarts: restarts ? [service] : [] }] : [];
-  });
-  if (!options.json) for (const { name, fault } of faulty) print(`${name}: ${fault}`);
-  const upgraded = await Promise.all(faulty.filter(({ role }) => role).map(upgrade));
-  const names = faulty.flatMap(({ restarts }) => restarts);
-  if (faulty.length === 0) tell("No backup or restore unit needs an upgrade");
-  if (names.length > 0) tell(`The upgrade restarts ${names.join(", ")}`);
-  if (faulty.length > 0 && !options.dryRun) {
-    await requireConsent("Upgrade these units", options.yes, signal);
-    const replace = async (): Promise<void> => {
-      if (upgraded.length > 0) await client.submit({ units: upgraded, replace: true });
-      for (const { name, role } of faulty)
-        if (!role) await requestDataUpgrade(client, name, { intoPool: false });
+    return {
+      name,
+      service,
+      text,
+      files,
+      fault,
+      isExplicit: role !== undefined,
+      restarts: restarts ? [service] : [],
     };
-    await tellOnInterrupt("the units may have been replaced", replace());
-    const timeoutMs = options.timeout * 1000;
-    const wait = { names, goal: "launched", timeoutMs, isPatient: true } as const;
-    if (names.length > 0) await expectGoal(session, wait);
-    const advice = ". If you keep these units as files, update them: flotillactl cat UNIT >UNIT";
-    tell(`Upgraded${upgraded.length > 0 ? advice : ""}`);
-    for (const key of new Set(faulty.flatMap(({ text }) => sharedKeyOf(text) ?? [])))
-      tell(
-        `These units no longer use ${key}. If no other unit does, remove it from authorized_keys on every machine.`,
-      );
-  }
-  if (options.json) printJson(faulty.map(({ name, fault, restarts }) => ({ unit: name, fault, restarts })));
+  });
 }
 
-interface Faulty {
-  readonly name: string;
-  readonly text: string;
-  readonly files: NonNullable<UnitView["files"]>;
+/** Rejects if `replace` would be refused. */
+async function check(client: Client, service: string, explicit: readonly Faulty[]): Promise<void> {
+  if (explicit.length > 0) {
+    await client.call("POST /v1/units/check", { body: { units: await Promise.all(explicit.map(upgrade)) } });
+    return;
+  }
+  try {
+    const { warnings } = await requestDataUpgrade(client, service, { dryRun: true });
+    for (const warning of warnings) tell(`Warning: ${service}: ${warning}`);
+  } catch (error) {
+    // A leader of release 0.6.0 does not know dryRun.
+    if (!(error instanceof FlotillaError && error.code === "request-invalid")) throw error;
+    tell(`Warning: ${service}: the leader is too old to check the upgrade beforehand`);
+  }
+}
+
+async function replace(client: Client, service: string, explicit: readonly Faulty[]): Promise<void> {
+  if (explicit.length === 0) await requestDataUpgrade(client, service, { intoPool: false });
+  else await client.submit({ units: await Promise.all(explicit.map(upgrade)), replace: true });
+}
+
+function reportUpgraded(upgraded: readonly Faulty[]): void {
+  if (upgraded.length === 0) return;
+  const advice = ". If you keep these units as files, update them: flotillactl cat UNIT >UNIT";
+  tell(
+    `Upgraded ${upgraded.map(({ name }) => name).join(", ")}${upgraded.some(({ isExplicit }) => isExplicit) ? advice : ""}`,
+  );
+  for (const key of new Set(upgraded.flatMap(({ text }) => sharedKeyOf(text) ?? [])))
+    tell(
+      `These units no longer use ${key}. If no other unit does, remove it from authorized_keys on every machine.`,
+    );
 }
 
 async function upgrade({ name, text: old, files }: Faulty) {
@@ -91,9 +167,9 @@ async function upgrade({ name, text: old, files }: Faulty) {
 function refuseEdited(name: string): never {
   throw new FlotillaError(
     "backup-edited",
-    `${name} or its hook was edited, and cannot be upgraded automatically: nothing was changed`,
+    `${name} or its hook was edited, and cannot be upgraded automatically`,
     {
-      hint: "render the unit again, reapply your edits, and load it with --replace; or specify only the other units",
+      hint: "render the unit again, reapply your edits, and load it with --replace",
     },
   );
 }
@@ -105,7 +181,7 @@ export function define(backup: Command): void {
     .description(
       "fix known defects in backup and restore units from an earlier release; data and snapshots are kept",
     )
-    .option("--dry-run", "list the affected units without changing them")
+    .option("--dry-run", "list and check the affected units without changing them")
     .option("-y, --yes", "do not ask for confirmation")
     .option("--timeout <seconds>", "how long to wait for restarted services", atLeast(1), DEFAULT_S)
     .option("--json", "print the result as JSON")

@@ -16,7 +16,6 @@ import { proposeInTurn, type RequestContext } from "../../core/leader/requests/r
 import { notSeparately } from "../../core/leader/requests/submit.ts";
 import { isRunning } from "../../core/reconcile/plan.ts";
 import type { Catalog } from "../../core/schedule/catalog.ts";
-import { unmatchedMetadata } from "../../core/schedule/constraint.ts";
 import { failoverDelayMs } from "../../core/schedule/exclusive.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { storedUnits } from "../../core/schedule/wanted.ts";
@@ -27,18 +26,25 @@ import { FlotillaError } from "../../util/error.ts";
 import { instancesOf } from "../replica-sets/options.ts";
 import { noteBeforeDestroy } from "./controller/hooks.ts";
 import {
+  type Ask,
+  areAllFound,
+  createAsk,
+  createPatientAsk,
+  isUnanswered,
+} from "./controller/storage-questions.ts";
+import {
   describeDirectory,
   isDisposable,
   isWithin,
   lostStateOf,
   maxDataLossMs,
-  upgradeRemedy,
 } from "./decisions/data-loss.ts";
 import {
   type Dataset,
   findDataset,
   formerLayout,
   isInPool,
+  layoutWithoutPool,
   poolLayout,
   refuseRelocation,
   whyNotMounted,
@@ -50,6 +56,7 @@ import {
   refuseLosses,
   whyWaiting,
 } from "./decisions/placement.ts";
+import { remedyForUnsaved, savedDirectories } from "./decisions/saved-directories.ts";
 import { isRestored, requiredRestoreUnitOf } from "./decisions/spec.ts";
 import { refuseMissingPassword } from "./options/backup.ts";
 import { archivedBy, derivedNames, isDerived, poolDirectory, type StandbyMethod } from "./options/data.ts";
@@ -187,13 +194,9 @@ export function refuseSharedRepositories({ state, catalog }: View, units: readon
 const repositoryOf = ({ isTemplate, flotilla }: Unit): string | undefined =>
   isTemplate ? undefined : flotilla.backup?.repository;
 
-/** The connected machines that could run a unit, by their answer to a question of start-check.sh. */
-interface Answers {
-  readonly found: readonly MachineRecord[];
-  readonly missing: readonly MachineRecord[];
+interface Choice extends DataStorage {
+  readonly warning: string | undefined;
 }
-
-type Ask = (unit: Unit, question: string) => Promise<Answers>;
 
 /**
  * Chooses the layout of the data of each changed unit, and resolves DataStandby=yes. The derived units then record the choice.
@@ -204,39 +207,48 @@ async function chooseDataStorage(
   units: readonly Unit[],
   unchanged: ReadonlySet<Unit>,
   intoPool: boolean,
-): Promise<ReadonlyMap<string, DataStorage>> {
+): Promise<ReadonlyMap<string, Choice>> {
   const { view } = leader;
   const undecided = units.filter(({ flotilla }) => flotilla.data?.standby === "yes");
-  const ask = createAsk(
-    leader,
-    undecided.map(({ flotilla }) => `subvolume ${flotilla.data?.directory}`),
-  );
-  const chosen = new Map<string, DataStorage>();
+  const poolQuestion = `pool ${poolDirectory}`;
+  const ask = createPatientAsk(leader, [
+    poolQuestion,
+    ...undecided.map(
+      (unit) => `subvolume ${layoutWithoutPool(savedDirectories(view.catalog, unit, undefined)).directory}`,
+    ),
+  ]);
+  const chosen = new Map<string, Choice>();
   for (const [index, unit] of units.entries()) {
     if ((index + 1) % TURN_UNITS === 0) await new Promise(setImmediate);
     if (unchanged.has(unit)) continue;
     refuseRelocation(view, unit);
     const { name, flotilla } = unit;
     if (!flotilla.data) continue;
-    const { directories, directory, standby, repository } = flotilla.data;
+    const { directories: declared, standby, repository } = flotilla.data;
+    const former = formerLayout(view, name, declared);
+    const directories = savedDirectories(view.catalog, unit, former);
     refuseRepositoryInside(name, repository, directories);
-    const former = formerLayout(view, name, directories);
     const obstacle = whyNotMounted(view, units, directories);
     if (obstacle !== undefined && (intoPool || directories.length > 1 || former?.mounts))
       throw layoutError(name, obstacle, intoPool);
     const isMovable = obstacle === undefined && (!former || (intoPool && !isInPool(former)));
-    const isPooled = isMovable && areAllFound(await ask(unit, `pool ${poolDirectory}`));
+    const pools = isMovable && (await ask(unit, poolQuestion));
+    const isPooled = pools && areAllFound(pools);
     if (intoPool && isMovable && !isPooled) throw poolMissing(name);
     const paths: DatasetPaths = isPooled
       ? poolLayout(view, name, directories)
       : former?.mounts
         ? { directory: former.directory, mounts: directories }
-        : directories.length > 1
-          ? { directory: `${directory}.dataset`, mounts: directories }
-          : { directory };
+        : layoutWithoutPool(directories);
     const kept = isPooled ? "btrfs" : former && formerMethod(view, name, former.directory);
     const method = standby === "yes" ? (kept ?? (await probeMethod(ask, unit, paths))) : standby;
-    chosen.set(name, { paths, standby: method });
+    const warning =
+      pools && isUnanswered(pools)
+        ? `no eligible machine responded, so the data are kept outside the pool; if the machines have one, run flotillactl data import ${name}`
+        : former && former.directory !== paths.directory
+          ? `the data move from ${former.directory} to ${paths.directory}, and are mounted at their declared paths`
+          : undefined;
+    chosen.set(name, { paths, standby: method, warning });
   }
   return chosen;
 }
@@ -286,34 +298,6 @@ function refuseRepositoryInside(
     });
 }
 
-/** A machine has 4 s for the questions of one call. */
-const QUESTIONS_MAX = 50;
-
-/** Many services are submitted at once, so a machine gets each question only once, together with the next `expected` ones. */
-function createAsk({ view, controllers }: Leader, expected: readonly string[]): Ask {
-  const known = new Map<string, Promise<ReadonlyMap<string, string> | undefined>>();
-  const askMachine = async (id: string, question: string): Promise<string | undefined> => {
-    if (!known.has(`${id} ${question}`)) {
-      const index = expected.indexOf(question);
-      const questions = index < 0 ? [question] : expected.slice(index, index + QUESTIONS_MAX);
-      const look = async () => (await controllers.get(id)?.link?.lookAhead([], [], questions))?.answers;
-      const answers = look();
-      for (const one of questions) known.set(`${id} ${one}`, answers);
-    }
-    return (await known.get(`${id} ${question}`))?.get(question);
-  };
-  return async (unit, question) => {
-    const eligible = [...view.state.machines.values()].filter(
-      ({ metadata }) => unmatchedMetadata(unit.fleet.metadata, metadata) === undefined,
-    );
-    const answers = await Promise.all(eligible.map(({ id }) => askMachine(id, question)));
-    const saying = (answer: string) => eligible.filter((_, index) => answers[index] === answer);
-    return { found: saying("found"), missing: saying("missing") };
-  };
-}
-
-const areAllFound = ({ found, missing }: Answers): boolean => found.length > 0 && missing.length === 0;
-
 /** A dataset keeps its method, also after a destroy: the other method cannot read its replica. */
 function formerMethod(
   { catalog, state }: View,
@@ -330,13 +314,13 @@ function formerMethod(
 /** btrfs needs every connected machine that could run the service to support it. */
 async function probeMethod(ask: Ask, unit: Unit, { directory }: DatasetPaths): Promise<StandbyMethod> {
   const answers = await ask(unit, `subvolume ${directory}`);
-  if (answers.found.length + answers.missing.length > 0) return areAllFound(answers) ? "btrfs" : "restic";
+  if (!isUnanswered(answers)) return areAllFound(answers) ? "btrfs" : "restic";
   throw new FlotillaError(
     "machine-away",
-    "cannot choose a method for DataStandby=yes: no eligible machine responds",
+    "cannot choose how to replicate the data: no machine that can run the service responds",
     {
       at: unit.name,
-      hint: "try again, or set DataStandby=btrfs or DataStandby=restic",
+      hint: "check the machines and their metadata with flotillactl list-machines, and try again",
     },
   );
 }
@@ -377,7 +361,7 @@ function remedyFor(
   declared: readonly string[],
 ): string {
   const { kind, text, target = "" } = directory;
-  if (kind === "data") return upgradeRemedy;
+  if (kind === "data") return remedyForUnsaved(catalog, unit.name, text);
   if (kind === "volume" || kind === "container") {
     // StateDirectory= would give the files back to root, whichever user the container has.
     const path = `/var/lib/${unit.name.replace(/\.service$/, "")}${target.replace(/[^\w.]+/g, "-")}`;
@@ -461,7 +445,9 @@ async function prepare(
     renewal ? new Set() : kept,
     renewal?.intoPool ?? false,
   );
-  const warnings = await warningsOfExistingFiles(leader, units);
+  const warnings = new Map(await warningsOfExistingFiles(leader, units));
+  for (const [name, { warning }] of storages)
+    if (warning) warnings.set(name, [warning, warnings.get(name) ?? []].flat().join("; "));
   await mapInTurns(units, (unit) => isChange(leader.view, unit) && refuseMissingPassword(unit));
   return {
     partsFor: (unit) => {

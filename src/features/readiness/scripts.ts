@@ -32,6 +32,7 @@ export async function lookAhead(
   mounts: readonly MountCheck[],
   units: readonly string[],
   questions: readonly string[],
+  limitS: number = INSPECTION_S_MAX,
 ): Promise<Inspection | undefined> {
   const words = mounts.flatMap(({ where, isShared, source, helper, server, port }) => [
     where,
@@ -40,17 +41,20 @@ export async function lookAhead(
   ]);
   const limited = {
     shell: "bash",
-    killAfterS: INSPECTION_S_MAX,
-    limitMs: INSPECTION_S_MAX * 1_000 + GRACE_MS,
+    killAfterS: limitS,
+    limitMs: limitS * 1_000 + GRACE_MS,
   } as const;
   const endsMs = connection.clock.now() + limited.limitMs;
   try {
-    const { exitCode, stdout } = await runScript(connection, {
-      ...limited,
-      text: mountCheckScript,
-      name: "flotilla-look-ahead",
-      args: [...words, "--", ...units],
-    });
+    const hasOnlyQuestions = mounts.length + units.length === 0 && questions.length > 0;
+    const { exitCode, stdout } = hasOnlyQuestions
+      ? { exitCode: 0, stdout: "" }
+      : await runScript(connection, {
+          ...limited,
+          text: mountCheckScript,
+          name: "flotilla-look-ahead",
+          args: [...words, "--", ...units],
+        });
     if (exitCode !== 0) return undefined;
     const { problems, startMs } = parseMountCheck(stdout, mounts);
     const all = new Map(problems);
@@ -58,7 +62,7 @@ export async function lookAhead(
     for (const { unit, driver } of mounts) {
       if (driver === undefined) continue;
       if (connection.clock.now() > endsMs) return undefined;
-      const question = { mount: unit, driver, limitS: INSPECTION_S_MAX };
+      const question = { mount: unit, driver, limitS };
       const answer = await callDriver(connection, question, { verb: "owner" });
       if (answer.kind === "failed") all.set(unit, answer.message);
     }

@@ -189,7 +189,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
       const { what } = question;
       return lookInto(directories.has(what) ? directories.get(what) : shared(what), question, isMounted);
     },
-    lookAhead: async (mounts, units) => {
+    lookAhead: async (mounts, units, questions) => {
       done.push(`look ahead ${mounts.map(({ unit }) => unit).join(" ")}`.trim());
       return {
         problems: new Map(
@@ -198,6 +198,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
             .filter(([, problem]) => problem),
         ),
         startMs: new Map(units.map((unit) => [unit, 200])),
+        answers: new Map(questions.filter((one) => one.startsWith("pool ")).map((one) => [one, "missing"])),
       };
     },
     callDriver: async ({ driver: { volume } }, call) => {

@@ -142,9 +142,9 @@ test("the service with Data= is still backed up on its schedule", async () => {
   assert.match(await current("backup", "verify", declared), "passed verification");
 });
 
-test("backup upgrade takes in the directory that the old release did not save", async () => {
+test("both of its directories are saved, without a backup upgrade", async () => {
   await (await cluster.home(declared)).exec("sh", "-c", "echo kept >/var/lib/drafts/f");
-  assert.match(await current("backup", "upgrade", declared, "--yes"), "do not include /var/lib/drafts");
+  assert.match(await current("backup", "upgrade", declared, "--yes"), /^$|No backup or restore unit needs/);
   await current("backup", "run", declared);
   assert.match(await current("backup", "verify", declared), "restored 2 files");
   assert.is(await (await cluster.home(declared)).exec("cat", "/var/lib/drafts/f"), "kept\n");

@@ -6,6 +6,7 @@ import type { Unit } from "../../../core/unit/unit.ts";
 import { isBelow, normalizePath } from "../../../core/unit/values.ts";
 import { isTemporary, type StateDirectory } from "../options/state-directories.ts";
 import type { DatasetPaths } from "../state/dataset.ts";
+import { remedyForUnsaved } from "./saved-directories.ts";
 import { isRestored, requiredRestoreUnitOf, restoredDirectoriesOf, specOf } from "./spec.ts";
 
 /** What a unit would lack if its machine were lost now and it started elsewhere. */
@@ -28,10 +29,6 @@ export type DataLoss =
       readonly remedy?: string;
     };
 
-/** For a directory of Data= that the stored derived units do not save. */
-export const upgradeRemedy =
-  "the backup units are from a release that saved only the last Data= line: run flotillactl backup upgrade";
-
 /** Empty if its data follow it, or it has none. `wallMs` is the present time, in milliseconds since the epoch. */
 export function dataLossesOf(view: View, unit: string, wallMs: number): DataLoss[] {
   const { catalog, state } = view;
@@ -42,7 +39,7 @@ export function dataLossesOf(view: View, unit: string, wallMs: number): DataLoss
       directory: directory.text,
       ...descriptionOf(directory),
       ...(isDisposable(catalog, unit) && { isDisposable: true }),
-      ...(directory.kind === "data" && { remedy: upgradeRemedy }),
+      ...(directory.kind === "data" && { remedy: remedyForUnsaved(catalog, unit, directory.text) }),
     }),
   );
   if (!isRestored(view, unit)) return directories;

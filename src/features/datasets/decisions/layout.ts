@@ -9,14 +9,11 @@ import { instancesOf } from "../../replica-sets/options.ts";
 import { derivedNames, poolDirectory } from "../options/data.ts";
 import type { DatasetPaths, NewestData } from "../state/dataset.ts";
 import { declaredPaths } from "./data-loss.ts";
+import { directoriesOf, savedDirectories, withoutPrivate } from "./saved-directories.ts";
 import { derivedLayoutOf } from "./spec.ts";
 
 // A dataset is one directory, so that it can be snapshotted and replaced at once. In the plain layout that is the service's own
 // directory. In the mounted layout, which several directories and the pool need, it contains them: see ../scripts/layout.sh.
-
-/** The directories that the service sees. */
-export const directoriesOf = ({ directory, mounts }: DatasetPaths): readonly string[] =>
-  mounts ?? [directory];
 
 export const isInPool = ({ directory }: DatasetPaths): boolean => isBelow(directory, poolDirectory);
 
@@ -68,10 +65,13 @@ export function whyNotMounted(
   for (const directory of directories) {
     if (directory.includes(":")) return `${directory} contains a colon`;
     if (isBelow(directory, poolDirectory)) return `${directory} is a path in the pool`;
-    const outer = directories.find((other) => other !== directory && isBelow(directory, other));
-    if (outer !== undefined) return `${directory} is inside ${outer}`;
   }
   return undefined;
+}
+
+export function layoutWithoutPool(directories: readonly string[]): DatasetPaths {
+  const [directory = ""] = directories;
+  return directories.length > 1 ? { directory: `${directory}.dataset`, mounts: directories } : { directory };
 }
 
 /** A directory of the pool that no other dataset has. A renamed service keeps the directory of its former name. */
@@ -84,18 +84,19 @@ export function poolLayout(view: View, service: string, mounts: readonly string[
 }
 
 /** Why the units that an earlier release derived for a service need `flotillactl backup upgrade`. */
-export function derivedFault(view: View, { name, flotilla: { data } }: Unit): string | undefined {
-  const layout = data && ownLayout(view, name);
+export function derivedFault(view: View, unit: Unit): string | undefined {
+  const { name, flotilla } = unit;
+  const layout = flotilla.data && ownLayout(view, name);
   if (!layout) return undefined;
-  const unsaved = data.directories.find((directory) => !directoriesOf(layout).includes(directory));
+  const unsaved = savedDirectories(view.catalog, unit, layout).find(
+    (directory) => !directoriesOf(layout).includes(directory),
+  );
   if (unsaved !== undefined) return `its backups do not include ${unsaved}`;
   const faults = Object.values(derivedNames(name)).map((part) =>
     knownFault(view.catalog.get(part)?.text ?? ""),
   );
   return faults.find((fault) => fault !== undefined)?.replace("the unit", "its backup");
 }
-
-const withoutPrivate = (directory: string): string => directory.replace(/^(\/var\/\w+)\/private\//, "$1/");
 
 /**
  * Refuses a definition under which the service would no longer find data that it has.

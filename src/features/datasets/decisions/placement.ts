@@ -9,7 +9,8 @@ import { departureOf, isLossAccepted, unsavedMs } from "../state/dataset.ts";
 import { describeLocation, describeWrites } from "../state/events.ts";
 import { declaredPaths, isProtected, maxDataLossMs } from "./data-loss.ts";
 import { futureBackupUnit } from "./final-backup.ts";
-import { directoriesOf, shareDirectory } from "./layout.ts";
+import { shareDirectory } from "./layout.ts";
+import { directoriesOf } from "./saved-directories.ts";
 import { isRestored } from "./spec.ts";
 
 // Every placement passes this rule, whatever made the service leave its machine. The checks of planned operations only

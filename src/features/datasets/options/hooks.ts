@@ -65,7 +65,8 @@ const dataOptions: readonly FlotillaOption[] = [
     meaning:
       "A directory that holds the service's data. The cluster backs it up, verifies the backup weekly, " +
       "and restores it when the service starts on a machine without the latest data. It must not be a " +
-      "mount point. Several directories are saved as one snapshot; a replica set has only one. Implies Exclusive=yes.",
+      "mount point. Several directories are saved as one snapshot, and of nested ones the outer; a replica set has only one. " +
+      "To replace the directories in a drop-in, begin with an empty Data=. Implies Exclusive=yes.",
     // A replica set has one directory.
     isSingleIn: (ctx) => hasOption(ctx, "PrimaryHook"),
     describeMisread: (value) =>

@@ -10,7 +10,9 @@ import {
 } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import { nameMachines } from "../../../core/cluster/machine-names.ts";
+import { outcomesOf } from "../../../core/cluster/units.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
+import { submitUnits } from "../../../core/leader/requests/submit.ts";
 import { formatSize } from "../../../core/unit/values.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { instancesOf } from "../../replica-sets/options.ts";
@@ -59,6 +61,7 @@ const deleteDataRequest = z.strictObject({
 
 const upgradeDataRequest = z.strictObject({
   intoPool: z.boolean().default(false).describe("also move the data into the pool"),
+  dryRun: z.boolean().default(false).describe("only check the request"),
 });
 
 export type DatasetView = Of<typeof datasetView>;
@@ -85,9 +88,11 @@ export const dataRoutes = [
   route("POST /v1/datasets/:name/upgrade", "operate", {
     summary: "Derive the backup and restore units of a service with Data= again, which restarts it",
     body: upgradeDataRequest,
-    answer: revisionAnswer,
-    handle: ({ leading, path, body, key }) =>
-      revisionAfter(leading, upgrade(leading, path.name, body.intoPool, key)),
+    answer: revisionAnswer.extend({ warnings: z.array(z.string()) }),
+    handle: async ({ leading, path, body, key }) => {
+      const warnings = upgrade(leading, path.name, body, key);
+      return { ...(await revisionAfter(leading, warnings)), warnings: await warnings };
+    },
   }),
   route("POST /v1/datasets/:name/delete-directory", "admin", {
     summary: "Delete one directory of a dataset from a machine",
@@ -107,20 +112,21 @@ export const dataRoutes = [
 async function upgrade(
   { leader, requests }: Leading,
   name: string,
-  intoPool: boolean,
+  { intoPool, dryRun }: Of<typeof upgradeDataRequest>,
   key: string,
-): Promise<void> {
+): Promise<string[]> {
   const unit = leader.view.catalog.get(name);
   if (!unit?.flotilla.data)
     throw new FlotillaError("dataset-unmanaged", `${name} is not a single service with Data=`, {
       hint: "run flotillactl data list to see the datasets; replica sets keep their own directories",
     });
   if (intoPool) await expectRoomInPool(leader, name);
-  await requests.submit(
-    [{ name, text: unit.text }],
-    { desired: undefined, replace: true, renewal: { intoPool } },
-    key,
-  );
+  const given = [{ name, text: unit.text }];
+  const options = { desired: undefined, replace: true, renewal: { intoPool } };
+  const submitted = dryRun
+    ? await submitUnits(leader, given, options, async (command) => outcomesOf(leader.view.state, command))
+    : await requests.submit(given, options, key);
+  return submitted.flatMap(({ warnings }) => warnings.map(({ message }) => message));
 }
 
 /** The service is down while its data are copied, so a copy that cannot succeed must not begin. */

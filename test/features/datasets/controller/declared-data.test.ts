@@ -97,8 +97,8 @@ test("DataStandby=yes chooses btrfs only if every machine has it, and keeps its 
   const { submit, leader, machines, requests, pass } = await cluster();
   const probeAs = (answers) => {
     for (const [index, { link }] of Object.values(machines).entries())
-      link.lookAhead = async (_mounts, _units, [question]) =>
-        answers[index] && { answers: new Map([[question, answers[index]]]) };
+      link.lookAhead = async (_mounts, _units, questions) =>
+        answers[index] && { answers: new Map(questions.map((question) => [question, answers[index]])) };
   };
   const methodOf = async (name, ...answers) => {
     probeAs(answers);

@@ -152,7 +152,6 @@ test("data on a mount unit stay there, and directories that cannot be combined a
   assert.match(await failureOf(submit("two", "Data=/mnt/b", "Data=/c")), "mnt.mount provides");
   await send([{ name: "srv-media.mount", text: "[Mount]\nWhat=nas:/y\nWhere=/srv/media\nType=nfs\n" }]);
   assert.equal(await submit("above", "Data=/srv"), { directory: "/srv" });
-  assert.match(await failureOf(submit("two", "Data=/c", "Data=/c/d")), "/c/d is inside /c");
   leader.end();
 });
 
@@ -177,6 +176,48 @@ test("a service whose derived units save only its last directory is reported unt
   );
   assert.equal((await renew("app", false)).mounts, ["/a", "/b"]);
   assert.is(traitsOf(leader.view, "app.service").knownFault, undefined);
+  leader.end();
+});
+
+test("of nested directories the outer one is saved, unless the inner one has snapshots or is a database", async () => {
+  const { submit, answerProbes, leader } = await cluster();
+  answerProbes("missing", "missing");
+  assert.equal(await submit("a", "Data=/a", "Data=/a/db"), { directory: "/a" });
+  assert.equal((await submit("b", "Data=/b/db", "Data=/b", "Data=/bb")).mounts, ["/b", "/bb"]);
+  assert.equal(await submit("c", "Data=/c", "Data=/c/db", "DataKind=redis"), { directory: "/c/db" });
+  await submit("d", "Data=/d/db");
+  assert.equal(await submit("d", "Data=/d/db", "Data=/d"), { directory: "/d/db" });
+  for (const name of "abcd") assert.is(traitsOf(leader.view, `${name}.service`).knownFault, undefined);
+  leader.end();
+});
+
+test("slow machines get more time, and data stay outside the pool only with a warning", async () => {
+  const { submit, machines, requests, leader } = await cluster();
+  let neededS = 10;
+  for (const { link } of Object.values(machines))
+    link.lookAhead = async (_mounts, _units, questions, limitS = 4) =>
+      limitS < neededS ? undefined : { answers: new Map(questions.map((one) => [one, "found"])) };
+  assert.equal(await submit("a", "Data=/a"), inPool("a", "/a"));
+  assert.equal(await submit("b", "Data=/b", "DataStandby=yes", "DataBackup=/nas"), inPool("b", "/b"));
+  neededS = 100;
+  const [{ warnings }] = await requests.submit(
+    [{ name: "c.service", text: service("Data=/c"), files }],
+    {},
+    "c",
+  );
+  assert.match(warnings[0].message, /outside the pool.*data import c.service/);
+  leader.end();
+});
+
+test("the choice waits for machines that are still connecting", async () => {
+  const { submit, answerProbes, leader, pass } = await cluster();
+  answerProbes("found", "found");
+  leader.controllers.get = () => undefined;
+  const paths = submit("a", "Data=/a", "DataStandby=yes", "DataBackup=/nas");
+  await pass(300);
+  delete leader.controllers.get;
+  await pass(300);
+  assert.equal(await paths, inPool("a", "/a"));
   leader.end();
 });
 

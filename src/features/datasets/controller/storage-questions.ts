@@ -1,0 +1,64 @@
+import type { MachineRecord } from "../../../core/cluster/state.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
+import { unmatchedMetadata } from "../../../core/schedule/constraint.ts";
+import type { Unit } from "../../../core/unit/unit.ts";
+import { sleep } from "../../../util/clock.ts";
+
+/** The connected machines that could run a unit, by their answer to a question of start-check.sh. */
+export interface Answers {
+  readonly found: readonly MachineRecord[];
+  readonly missing: readonly MachineRecord[];
+}
+
+export type Ask = (unit: Unit, question: string) => Promise<Answers>;
+
+export const areAllFound = ({ found, missing }: Answers): boolean => found.length > 0 && missing.length === 0;
+export const isUnanswered = ({ found, missing }: Answers): boolean => found.length + missing.length === 0;
+
+/** A machine usually has 4 s for the questions of one call. */
+const QUESTIONS_MAX = 50;
+/** With these limits, the leader still responds within the 30 s that a client waits. */
+const PATIENT_LIMIT_S = 15;
+const CONNECT_LIMIT_MS = 5_000;
+
+const eligibleFor = ({ view }: Leader, unit: Unit): MachineRecord[] =>
+  [...view.state.machines.values()].filter(
+    ({ metadata }) => unmatchedMetadata(unit.fleet.metadata, metadata) === undefined,
+  );
+
+/** Many services are submitted at once, so a machine gets each question only once, together with the next `expected` ones. */
+export function createAsk(leader: Leader, expected: readonly string[], limitS?: number): Ask {
+  const known = new Map<string, Promise<ReadonlyMap<string, string> | undefined>>();
+  const askMachine = async (id: string, question: string): Promise<string | undefined> => {
+    if (!known.has(`${id} ${question}`)) {
+      const index = expected.indexOf(question);
+      const questions = index < 0 ? [question] : expected.slice(index, index + QUESTIONS_MAX);
+      const look = async () =>
+        (await leader.controllers.get(id)?.link?.lookAhead([], [], questions, limitS))?.answers;
+      const answers = look();
+      for (const one of questions) known.set(`${id} ${one}`, answers);
+    }
+    return (await known.get(`${id} ${question}`))?.get(question);
+  };
+  return async (unit, question) => {
+    const eligible = eligibleFor(leader, unit);
+    const answers = await Promise.all(eligible.map(({ id }) => askMachine(id, question)));
+    const saying = (answer: string) => eligible.filter((_, index) => answers[index] === answer);
+    return { found: saying("found"), missing: saying("missing") };
+  };
+}
+
+/** For a choice that lasts. If no machine answers, because all are busy or the leader is new, it asks again and waits longer. */
+export function createPatientAsk(leader: Leader, expected: readonly string[]): Ask {
+  const { clock, controllers } = leader;
+  const [ask, askAgain] = [createAsk(leader, expected), createAsk(leader, expected, PATIENT_LIMIT_S)];
+  const endsMs = clock.now() + CONNECT_LIMIT_MS;
+  const isConnecting = ({ id, status }: MachineRecord): boolean =>
+    status !== "lost" && !controllers.get(id)?.link;
+  return async (unit, question) => {
+    const answers = await ask(unit, question);
+    if (!isUnanswered(answers)) return answers;
+    while (eligibleFor(leader, unit).some(isConnecting) && clock.now() < endsMs) await sleep(clock, 100);
+    return askAgain(unit, question);
+  };
+}
