@@ -42,6 +42,10 @@ const faults: readonly (readonly [isFaulty: (text: string) => boolean, fault: st
     (text) => isBtrfsBackup(text) && !/BACKUP_TAG=|BACKUP_KIND=(redis|postgresql|mariadb)/.test(text),
     "the unit can take a snapshot that lacks some unsynced writes and has later ones",
   ],
+  [
+    having(["restic unlock --remove-all"], "save_consistent() {"),
+    "the unit removes the restic locks of other processes, so a prune by hand can damage the repository",
+  ],
 ];
 
 export const isBtrfsBackup = having([/^ExecStart=\/bin\/bash \$\{?BACKUP_SCRIPT\}? save$/m]);

@@ -11,6 +11,8 @@ report() {
 restic_examine() {
   recover_replica "$1"
   cd "$1" || exit
+  # Release 0.6.0 may have left files that are only in memory.
+  [ -e .committed ] || sync -f .
   # restic creates the key just before the configuration.
   [ -s config ] || [ -z "$(stored_files keys)" ] || sleep 5
   [ -e config ] || [ -n "$(stored_files keys snapshots)" ] || report empty
