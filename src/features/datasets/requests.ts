@@ -432,7 +432,7 @@ export const hooks: RequestHooks = {
   checkEviction,
 };
 
-/** Fewer than TURN_UNITS, because the derived units of a service with Data= contain long scripts. */
+/** Fewer than TURN_UNITS, because a service with Data= has several derived units, which before format 12 contain long scripts. */
 const TURN_SERVICES = 3;
 
 async function prepare(

@@ -14,7 +14,7 @@ const large = (number: number, version = 1) => ({
 });
 const withData = (number: number) => ({
   name: `s${number}.service`,
-  text: `[Service]\nExecStart=/bin/s\n[X-Flotilla]\nData=/var/lib/s${number}\nDataBackup=/srv/b/s${number}\n`,
+  text: `[Service]\nExecStart=/bin/s\n[X-Flotilla]\nData=/var/lib/s${number}\nDataBackup=/srv/b/s${number}\n#${"x".repeat(50_000)}\n`,
   files: [{ kind: "file", name: "restic.env", text: "RESTIC_PASSWORD=example\n" } as const],
 });
 const codeOf = (work: Promise<unknown>) => work.catch(({ code }) => code);
