@@ -62,7 +62,9 @@ async function runCommand(
   words: readonly string[],
   command: Command,
 ): Promise<void> {
-  const options = command.optsWithGlobals<GlobalOptions & { readonly machine?: string }>();
+  const options = command.optsWithGlobals<
+    GlobalOptions & { readonly machine?: string; readonly tty: boolean }
+  >();
   // The entry point of a container may take options, but no program is named like one.
   if (mode === "exec" && words[0]?.startsWith("-"))
     throw usageError(`${words[0]} is not a command`, "put the options of flotillactl before the unit's name");
@@ -70,7 +72,7 @@ async function runCommand(
   const [unit, { machines }] = await Promise.all([selectUnit(client, given), client.machines()]);
   const machine = machineFor(unit, machines, options.machine);
   // A terminal would alter redirected output.
-  const hasTerminal = isatty(0) && isatty(1);
+  const hasTerminal = options.tty && isatty(0) && isatty(1);
   const args = [hasTerminal ? "-tt" : "-T", ...sshSettings, ...machineSshArguments(options, machine)];
   debug(`ssh ${args.join(" ")}`);
   const id = randomBytes(6).toString("hex");
@@ -120,6 +122,7 @@ const defineAs =
       .argument("<unit>", "service, or instance of a template")
       .argument("<command...>", "program and its arguments, which no shell interprets")
       .option("--machine <machine>", "for a global unit: the machine on which to run the command")
+      .option("-T, --no-tty", "do not give the command a terminal")
       .addHelpText(
         "after",
         `

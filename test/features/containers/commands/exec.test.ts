@@ -38,7 +38,7 @@ test.after(async () => {
 });
 
 test("every word after the unit reaches the machine, and a login that runs nothing is no success", async () => {
-  for (const start of [["blog-db"], ["--machine", "m1", "blog-db", "--"]]) {
+  for (const start of [["blog-db"], ["-T", "blog-db"], ["--machine", "m1", "blog-db", "--"]]) {
     const { exitCode, stderr } = await ctl("run", ...start, "--help", "--l", "--", "--machine");
     assert.match(server.commands.pop() ?? "", / run blog-db.service .*"--help" "--l" "--" "--machine"/);
     assert.match(stderr, "SSH to");
