@@ -79,7 +79,7 @@ soak *ARGS: build
 conformance *ARGS: build
     @node --import tsx test/tools/conformance/main.ts {{ARGS}}
 
-# Convert the Compose project in each subdirectory, and check it with Podman's generator
+# Convert the Compose project in each subdirectory, and check it with Docker Compose and Podman's generator
 compose *ARGS:
     @node --import tsx test/tools/compose/main.ts {{ARGS}}
 
