@@ -42,8 +42,9 @@ export async function readComposeTree(
   const [file = "", ...others] = found;
   const at = join(directory, file);
   const boundary = createBoundary([directory, ...allowed]);
-  const conversion = convertIn(directory, file, boundary);
   const present = known.filter(({ isDestroyed }) => !isDestroyed);
+  const deployed = new Map(present.map(({ name, text = "" }) => [name, text]));
+  const conversion = convertIn(directory, file, boundary, { deployed });
   const members = present.filter((unit) => projectOf(unit) === conversion.name).map(({ name }) => name);
   const skipped = new Set(conversion.directories.map((path) => resolve(directory, path)));
   const own = await readTree(directory, allowed, skipped);
@@ -101,7 +102,7 @@ export async function readComposeTree(
       const volumes = new Map(
         all.map(({ unit }) => [unit.name.replace(/@?\.service$/, ""), unit.flotilla.image?.volumes ?? []]),
       );
-      const next = convertIn(directory, file, boundary, volumes);
+      const next = convertIn(directory, file, boundary, { deployed, imageVolumes: volumes });
       const isSame = isDeepStrictEqual([next.files, next.findings], [conversion.files, conversion.findings]);
       return isSame ? undefined : treeOf(staged.revise(next));
     },

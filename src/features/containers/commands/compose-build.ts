@@ -13,7 +13,7 @@ const OUTPUT_MAX = 4_000;
 
 /** Builds an image with Podman, or else with Docker. `scratch` is a temporary directory. @throws FlotillaError `compose-build` */
 export async function buildImage(
-  { image, at, context, dockerfile, inline, options }: Build,
+  { image, at, context, otherContexts, dockerfile, inline, options }: Build,
   directory: string,
   scratch: string,
   signal: AbortSignal,
@@ -25,6 +25,7 @@ export async function buildImage(
     `--tag=${image}`,
     ...(file ? [`--file=${file}`] : []),
     ...options,
+    ...[...otherContexts].map(([name, path]) => `--build-context=${name}=${resolve(directory, path)}`),
     resolve(directory, context),
   ];
   try {

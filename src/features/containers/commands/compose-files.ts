@@ -20,6 +20,7 @@ import type { Entry, ProjectFiles } from "../decisions/compose/load.ts";
 import type { Archive } from "../decisions/compose/storage.ts";
 import { composeScript } from "../scripts/compose.ts";
 import { isStateDirectory } from "./cluster-keys.ts";
+import { ENTRIES_MAX, findPrivateFiles, findResolver } from "./compose-search.ts";
 
 /** Throws if a path may not be read. */
 type Boundary = (path: string) => void;
@@ -65,7 +66,7 @@ export function convertIn(
   directory: string,
   file: string,
   expectInside: Boundary = () => {},
-  imageVolumes?: ProjectFiles["imageVolumes"],
+  cluster: Pick<ProjectFiles, "imageVolumes" | "deployed"> = {},
 ): Conversion {
   const label = (path: string): string => pathIn(directory, path);
   const checked = <T>(path: string, read: (path: string) => T): T => {
@@ -75,10 +76,11 @@ export function convertIn(
   const files: ProjectFiles = {
     name: basename(resolve(directory)),
     environment: process.env,
-    imageVolumes,
+    ...cluster,
     label,
     inspect: (path) => checked(path, inspect),
     read: (path, bytesMax) => checked(path, (found) => readBytes(found, bytesMax)),
+    privateFiles: (path, excluded) => checked(path, (found) => findPrivateFiles(found, excluded.map(label))),
   };
   return convertProject(file, files, composeScript());
 }
@@ -110,29 +112,33 @@ export interface Listing {
   readonly entries: readonly Packed[];
 }
 
-const ENTRIES_MAX = 200_000;
 const BYTES_MAX = 2 ** 30;
 
 /** Lists the files of a project's archives. An artifact is readable by every user of a machine, so it gets no private file. */
 export function listArchives(
   directory: string,
-  { archives, sources }: Conversion,
+  { archives, builds, sources }: Conversion,
 ): { readonly listings: Listing[]; readonly findings: Finding[] } {
-  const findings: Finding[] = [];
+  const findings = builds.flatMap(({ context, at }) => findResolver(pathIn(directory, context), at));
   const secrets = new Set([...sources].map((path) => resolve(directory, path)));
-  const list = ({ name, path, at }: Archive["members"][number]): Packed[] => {
+  const list = ({ name, path, at, placeholders: emptied }: Archive["members"][number]): Packed[] => {
     const root = pathIn(directory, path);
     const entries: Packed[] = [];
+    const attached = emptied.map((one) => resolve(root, one));
     let bytes = 0;
-    const visit = (name: string, path: string): void => {
+    const visit = (name: string, path: string, isInPrivate = false): void => {
       const stats = path === root ? statSync(path, { throwIfNoEntry: false }) : lstatSync(path);
       if (!stats) return;
       const type = stats.isDirectory() ? "Directory" : stats.isSymbolicLink() ? "SymbolicLink" : "File";
-      const size = stats.isFile() ? stats.size : 0;
+      const isAttached = attached.includes(resolve(path));
+      const isPrivate = isInPrivate || (stats.mode & 0o004) === 0;
+      const size = stats.isFile() && !isAttached ? stats.size : 0;
       bytes += size;
       if (type === "File" && !stats.isFile()) throw new Error(`${path} is not a regular file`);
-      if (path !== root && (stats.mode & 0o004) === 0)
-        throw new Error(`${path} is private, and every user of a machine could read it; mount it by itself`);
+      if (isPrivate && type === "File" && !isAttached)
+        throw new Error(
+          `${path} is private, and every user of a machine could read it; a few small ones ship as secrets if all services mount the directory with :ro`,
+        );
       if (/[\\\n\r]/.test(name)) throw new Error("a file name contains a backslash or a line break");
       if (entries.length >= ENTRIES_MAX || bytes > BYTES_MAX)
         throw new Error(`it has more than ${ENTRIES_MAX} files or 1 GiB`);
@@ -144,14 +150,12 @@ export function listArchives(
             at,
             message: `${join(path, child)} is not shipped, because it may contain passwords`,
           });
-        else if (child !== ".git") visit(`${name}/${child}`, join(path, child));
+        else if (child !== ".git") visit(`${name}/${child}`, join(path, child), isPrivate);
       }
     };
     try {
-      const stats = statSync(root, { throwIfNoEntry: false });
-      if (stats && (stats.mode & 0o004) === 0)
-        throw new Error("it is private, and every user of a machine could read it");
       visit(name, root);
+      findings.push(...findResolver(root, at));
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
       findings.push({ kind: "error", at, message: `cannot ship ${root}: ${reason}; ${importAdvice}` });

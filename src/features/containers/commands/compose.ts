@@ -8,7 +8,7 @@ import { judgeChange } from "../decisions/compose/changes.ts";
 import type { Conversion } from "../decisions/compose/convert.ts";
 import type { Finding } from "../decisions/compose/findings.ts";
 import { projectOf } from "../decisions/compose/names.ts";
-import { findKeysInContext } from "./cluster-keys.ts";
+import { findKeysInContext, findKeysInOtherContexts } from "./cluster-keys.ts";
 import { buildImage } from "./compose-build.ts";
 import { listArchives, refuseFindings, writeArchive } from "./compose-files.ts";
 
@@ -30,7 +30,10 @@ export async function stageProject(
   signal: AbortSignal,
 ): Promise<StagedProject> {
   const { listings, findings: ofArchives } = listArchives(directory, conversion);
-  const ofBuilds = conversion.builds.flatMap((build) => findKeysInContext(directory, build));
+  const ofBuilds = conversion.builds.flatMap((build) => [
+    ...findKeysInContext(directory, build),
+    ...findKeysInOtherContexts(directory, build),
+  ]);
   const judge = (one: Conversion): Finding[] => {
     const findings = [...one.findings, ...ofArchives, ...ofBuilds];
     refuseFindings(findings, "error", "missing");

@@ -1,4 +1,6 @@
-import { chmodSync, readFileSync, statSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { chmodSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
 import { readReleases } from "../../../../src/compat/released-templates.ts";
 import { type QuadletFile, serviceOf, unitOfGenerated } from "../../../../src/features/containers/options.ts";
@@ -100,7 +102,7 @@ test("units in a build context stay in force if the cluster has them", async ({ 
 
 test("a refused project changes nothing", async ({ write, run, units, place }) => {
   const file =
-    "  a: { build: app, secrets: [key], colour: red, volumes: ['./private:/p:ro'], env_file: ../outside }\n";
+    "  a: { build: app, secrets: [key], colour: red, volumes: ['./private:/p'], env_file: ../outside }\n";
   write({
     "shop/compose.yaml": project(`${file}secrets: { key: { file: key } }`),
     "shop/private/key": "",
@@ -205,6 +207,85 @@ test("a container keeps the script of an earlier release until it changes", asyn
   assert.equal(["web", "job@1", "job@3", "db"].map(scriptOf), [earlier, earlier, earlier, composeScript()]);
   await run(0, "apply shop --rerender");
   assert.is(scriptOf("web"), composeScript());
+});
+
+test("a project renders as under 0.6.0, apart from its script", async ({ run, place }) => {
+  const archive = fileURLToPath(new URL("../../../released/7967a7f-compose-render.tar.gz", import.meta.url));
+  execFileSync("tar", ["-xpf", archive, "--strip-components=1", "-C", place(".")]);
+  await run(0, "render shop/compose.yaml -o now");
+  const read = (directory: string) =>
+    readdirSync(place(directory))
+      .filter((name) => name !== "shop.prepare.sh")
+      .map((name) => [name, readFileSync(place(`${directory}/${name}`), "latin1")]);
+  assert.equal(read("now"), read("rendered"));
+});
+
+test("a read-only directory is created, unless that would restart a container", async ({
+  write,
+  run,
+  units,
+}) => {
+  const mounting = (name: string, item: string): string => `  ${name}: { image: a, volumes: [${item}] }\n`;
+  // This gives the unit that 0.6.0 made of the short form.
+  write({
+    "shop/compose.yaml": project(
+      mounting("a", "{ type: bind, source: /srv/m, target: /m, read_only: true }"),
+    ),
+  });
+  await run(0, "apply shop");
+  const { text } = units.get("shop-a.service");
+  write({ "shop/compose.yaml": project(mounting("a", "/srv/m:/m:ro") + mounting("b", "/srv/m:/m:ro")) });
+  await run(0, "apply shop");
+  await run(0, "apply shop");
+  assert.is(units.get("shop-a.service").text, text);
+  assert.match(units.get("shop-b.service").text, " directory /srv/m\n");
+});
+
+test("the private files of a shipped directory are secrets", async ({ write, run, place }) => {
+  write({
+    "shop/compose.yaml": project("  a: { image: a, volumes: [./tls:/tls:ro], env_file: tls/env }\n"),
+    "shop/tls/key": "hunter2",
+    "shop/tls/env": "A=hunter2",
+    "shop/tls/closed/inner": "hunter2",
+  });
+  for (const name of ["key", "env", "closed"]) chmodSync(place(`shop/tls/${name}`), 0o700);
+  await run(0, "render shop/compose.yaml -o out");
+  const read = (suffix: string): string => readFileSync(place(`out/shop-a.${suffix}`), "utf8");
+  assert.equal(read("container").match(/(?<=:)\/tls[^:]*/g), ["/tls/key", "/tls/closed/inner", "/tls"]);
+  assert.is(read("key.secret"), "hunter2");
+  assert.match(read("files.tar"), "tls/closed/inner");
+  assert.not.match(read("files.tar"), "hunter2");
+  write({ "shop/tls/closed/large": "x".repeat(200_000) });
+  assert.match(await run(1, "render shop/compose.yaml"), "large is private");
+});
+
+test("render reads the named file, and searches its directories for Docker's DNS server", async ({
+  write,
+  run,
+}) => {
+  write({
+    "shop/.env": "COMPOSE_FILE=compose.yaml",
+    "shop/compose.yaml": project(),
+    "shop/other.yaml": project("  a: { build: app, volumes: [./conf:/c:ro] }\n"),
+    "shop/app/a.conf": "resolver 127.0.0.11;",
+    "shop/conf/sites/b.conf": "resolver 127.0.0.11;",
+  });
+  assert.match(await run(0, "render shop/other.yaml"), /a\.conf names Docker's.*b\.conf names Docker's/s);
+});
+
+test("a project can have a virtual address and a failover delay", async ({ write, run, units }) => {
+  write({ "shop/compose.yaml": project("x-flotilla: { address: 192.0.2.77/24, failover_delay: 1m }\n") });
+  await run(0, "apply shop");
+  assert.match(units.get("shop.service").text, "Address=192.0.2.77/24\nFailoverDelay=60s\n");
+});
+
+test("an additional build context must not contain the cluster's keys", async ({ write, run }) => {
+  write({
+    "shop/compose.yaml": project("  a: { build: { context: app, additional_contexts: [all=.] } }\n"),
+    "shop/app/Dockerfile": "",
+    "shop/prod.flotilla/state.json": "{}",
+  });
+  assert.match(await run(1, "apply shop"), "context all contains the cluster's keys");
 });
 
 test.run();

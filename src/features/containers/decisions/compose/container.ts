@@ -5,8 +5,18 @@ import { imageOf } from "./images.ts";
 import { type Project, readSource } from "./load.ts";
 import type { Mount } from "./mounts.ts";
 import { describeUnit } from "./names.ts";
-import { writeNetworks, writePorts } from "./networks.ts";
-import { writeCommand, writeEnvironment, writeHealth, writeLifecycle } from "./runtime.ts";
+import { networkOwnerOf, writeNetworks, writePorts } from "./networks.ts";
+import { warnOfProxySettings } from "./proxy-labels.ts";
+import { warnOfResolver } from "./resolver.ts";
+import {
+  environmentOf,
+  hookCommands,
+  writeCommand,
+  writeEnvironment,
+  writeHealth,
+  writeLifecycle,
+} from "./runtime.ts";
+import { warnOfRewrittenScalars } from "./scalars.ts";
 import { writeSettings } from "./settings.ts";
 import { type Storage, writeStorage } from "./storage.ts";
 import { UnitWriter } from "./unit.ts";
@@ -56,19 +66,23 @@ export function convertService(around: Surroundings, name: string, service: Valu
   if (credentials !== undefined) unit.attach("auth.json", credentials);
   writeOrder(unit, around, name, service);
   writeCommand(unit, service);
-  writeEnvironment(unit, project, service);
+  const environment = environmentOf(project, service);
+  writeEnvironment(unit, project, service, environment);
+  warnOfResolver(service.node, service.name, project.findings);
+  warnOfRewrittenScalars(service);
   const aliases = [name, ...awaiting.flatMap(({ alias }) => alias ?? [])];
   const isApart = replicas !== undefined && !service.get("network_mode").isSet;
   const networks = isApart ? [] : writeNetworks(unit, project, service, aliases, container);
   // As in Docker, every user of a container with its own network may listen on port 80.
   if (
-    !/^(host|service:)/.test(service.get("network_mode").text() ?? "") &&
+    !/^(host|service:|container:)/.test(service.get("network_mode").text() ?? "") &&
     !service.get("sysctls").get(lowPorts).isSet
   )
     unit.add("Container", "Sysctl", `${lowPorts}=0`);
-  if (around.replicas.has(/^service:(.+)/.exec(service.get("network_mode").text() ?? "")?.[1] ?? ""))
+  if (around.replicas.has(networkOwnerOf(project, service) ?? ""))
     service.get("network_mode").refuse("cannot name a service that has replicas");
-  writePorts(unit, project, service);
+  const ports = writePorts(unit, project, service);
+  warnOfProxySettings(service, environment, ports);
   const mounts = around.mounts.get(name) ?? [];
   if (networks.length > 0) unit.run("ExecStartPre", "expect_dns");
   const isReplicated = replicas !== undefined;
@@ -76,12 +90,20 @@ export function convertService(around: Surroundings, name: string, service: Valu
   writeSettings(unit, service);
   const pauseLock = pauseLockOf(`${project.name}.service`);
   const isJob = isAwaitedAs("service_completed_successfully");
+  const hooks = (key: string): string[] =>
+    isJob && service.get(key).isSet
+      ? (service.get(key).refuse("is not supported for a job; make it part of command") ?? [])
+      : hookCommands(unit, project, service.get(key), container);
+  for (const line of hooks("post_start")) unit.add("Service", "ExecStartPost", line);
   if (!isJob) writeHealth(unit, service, container, isAwaitedAs("service_healthy"), pauseLock);
   else if (service.get("healthcheck").isSet) service.get("healthcheck").warn("is ignored for a job");
   writeLifecycle(unit, service, isJob);
   // A container that a snapshot has paused would be killed before it has seen the signal to stop.
   if (storage.data && !isJob) unit.add("Service", "ExecStop", `-flock --shared --wait 60 ${pauseLock} true`);
-  if (isReplicated) checkReplicated(service, storage, mounts);
+  // This also runs after the container has exited.
+  for (const line of hooks("pre_stop")) unit.add("Service", "ExecStop", `-${line}`);
+  if (isApart && replicas > 0) warnOfSeparation(around, name, service);
+  if (isReplicated && !(replicas === 0 && storage.data)) checkReplicated(service, storage, mounts);
   return { ...storage, unit, replicas, networks };
 }
 
@@ -128,6 +150,14 @@ function writeOrder(unit: UnitWriter, around: Surroundings, name: string, servic
     else after.refuse("must list units, such as db@.service");
 }
 
+function warnOfSeparation({ project }: Surroundings, name: string, service: Value): void {
+  const other = [...project.services.keys()].find((one) => one !== name);
+  if (other === undefined) return;
+  service.warn(
+    `has replicas, which share no network with other services, so names such as ${other} do not resolve; publish the port under ports and connect to ${project.name}-${other}.flotilla, or remove the replicas`,
+  );
+}
+
 function checkReplicated(service: Value, { data }: Storage, mounts: readonly Mount[]): void {
   const implied = mounts.filter(({ isImplied }) => isImplied).map(({ target }) => target);
   if (data && data !== service)
@@ -136,7 +166,7 @@ function checkReplicated(service: Value, { data }: Storage, mounts: readonly Mou
     service.refuse(
       `has replicas, which cannot keep the data of their image's VOLUME; run it once, or if those may be lost, add tmpfs: ${JSON.stringify(implied)}`,
     );
-  if (service.get("network_mode").text()?.startsWith("service:"))
+  if (service.get("network_mode").text()?.includes(":"))
     service.get("network_mode").refuse("cannot name a service if this one has replicas");
   for (const key of ["networks", "container_name"])
     if (service.get(key).isSet) service.get(key).warn("is ignored, because the service has replicas");

@@ -1,3 +1,4 @@
+import { parseAddress } from "../../../addresses/options.ts";
 import { serviceOf } from "../../options.ts";
 import { type Container, convertService, replicasOf } from "./container.ts";
 import { readDependencies } from "./dependencies.ts";
@@ -16,6 +17,7 @@ import { dataDirectoryOf, describeUnit } from "./names.ts";
 import { convertNetwork } from "./networks.ts";
 import { type Archive, convertVolume } from "./storage.ts";
 import { type OutputFile, scriptOf, UnitWriter } from "./unit.ts";
+import { forms } from "./values.ts";
 
 /** The units of a Compose project. They are incomplete if `findings` has an error. */
 export interface Conversion {
@@ -56,6 +58,7 @@ export function convertProject(file: string, files: ProjectFiles, script: string
   const hasExtension = mentionsExtension(file, files);
   if (!project) return { ...nothing, hasExtension, sources: new Set(), findings: findings.list() };
   const { name, sources } = project;
+  for (const path of privateFilesOf(project)) sources.add(project.files.locate(path));
   const services = [...project.services];
   const mounts = new Map(services.map(([key, service]) => [key, readMounts(project, key, service)]));
   const around = {
@@ -70,12 +73,14 @@ export function convertProject(file: string, files: ProjectFiles, script: string
       }),
     ),
   };
-  const containers = services.map(([key, service]) => convertService(around, key, service));
+  const converted = services.map(([key, service]) => convertService(around, key, service));
+  // A service that is scaled to zero keeps its data, but gets no template, whose instances could start away from them.
+  const containers = converted.filter(({ replicas, data }) => replicas !== 0 || !data);
   const builds = services.flatMap(([key, service]) => buildOf(project, key, service) ?? []);
   // A declaration that no service uses is checked nowhere else.
   for (const [key, scope] of declarations)
     for (const [, declared] of project.root.get(key).entries()) declared.check(scope);
-  const group = convertGroup(project, containers);
+  const group = convertGroup(project, converted);
   const distinct = (key: "networks" | "volumes") => [...new Set(containers.flatMap((one) => one[key]))];
   const units = [
     group,
@@ -100,7 +105,7 @@ export function convertProject(file: string, files: ProjectFiles, script: string
     builds,
     units: [...names, ...instances],
     directories: directoriesOf(project),
-    sources: new Set([...sources, ...privateFilesOf(project)]),
+    sources,
     hasExtension,
     findings: findings.list(),
   };
@@ -111,8 +116,12 @@ function directoriesOf(project: Project): string[] {
   const quiet = { ...project, findings: createFindings() };
   const all = project.root.reportingTo(quiet.findings).get("services").entries();
   return all.flatMap(([name, service]) => [
-    ...[buildOf(quiet, name, service)].flatMap((build) => build?.context ?? []),
-    ...readMounts(quiet, name, service).flatMap(({ kind, source }) => (kind === "project" ? source : [])),
+    ...[buildOf(quiet, name, service)].flatMap((build) =>
+      build ? [build.context, ...build.otherContexts.values()] : [],
+    ),
+    ...readMounts(quiet, name, service).flatMap(({ kind, source }) =>
+      kind === "project" ? project.files.locate(source) : [],
+    ),
   ]);
 }
 
@@ -155,8 +164,17 @@ function convertGroup(project: Project, containers: readonly Container[]): Outpu
   for (const pair of extension.get("metadata").texts([/^[\w.-]+=[\w./:-]+$/, "a list of KEY=VALUE"]))
     for (const one of placed) one.add("X-Fleet", "MachineMetadata", pair);
   const members = containers.filter(({ replicas }) => replicas === undefined);
-  if (hasData || members.some(({ writesOutside }) => writesOutside))
+  if (hasData || extension.get("address").isSet || members.some(({ writesOutside }) => writesOutside))
     for (const one of members) one.unit.add("X-Flotilla", "Exclusive", "yes");
+  for (const item of extension.get("address").oneOrMore()) {
+    const text = item.text(forms.line);
+    if (text === undefined || parseAddress(text)) unit.add("X-Flotilla", "Address", text);
+    else item.refuse("must be IP[/LENGTH] [INTERFACE], such as 192.0.2.50/24");
+  }
+  const delayMs = extension.get("failover_delay").duration();
+  if (delayMs !== undefined && delayMs > 3_600_000)
+    extension.get("failover_delay").refuse("must be at most 1h");
+  if (delayMs !== undefined) unit.add("X-Flotilla", "FailoverDelay", `${Math.ceil(delayMs / 1_000)}s`);
   if (!hasData) {
     for (const key of ["backup", "backup_interval", "interval", "max_data_loss"])
       if (extension.get(key).isSet) extension.get(key).warn("is ignored, because the project has no volumes");

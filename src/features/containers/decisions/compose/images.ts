@@ -1,6 +1,6 @@
-import { posix } from "node:path";
 import { attempt, type Project } from "./load.ts";
 import { tidy } from "./mounts.ts";
+import { exists, pathFrom } from "./paths.ts";
 import { forms, type Value } from "./values.ts";
 
 /** An image that is built on this host. Paths are relative to the project's directory. */
@@ -8,6 +8,8 @@ export interface Build {
   readonly image: string;
   readonly at: string;
   readonly context: string;
+  /** The directories among `additional_contexts`, by name. */
+  readonly otherContexts: ReadonlyMap<string, string>;
   /** Undefined: the engine's default, or `inline`. */
   readonly dockerfile: string | undefined;
   readonly inline: string | undefined;
@@ -28,31 +30,65 @@ export function qualify(image: string): string {
   return /[.:]|^localhost$/.test(first) ? image : `docker.io/${image}`;
 }
 
+/** The Dockerfile that a build would read. Undefined if there is none. */
+function dockerfileOf(files: Project["files"], build: Value): string | undefined {
+  const given = build.get("dockerfile").texts();
+  return (given.length > 0 ? given : ["Dockerfile", "Containerfile", "dockerfile"])
+    .map((name) => pathFrom(build.get("context").text() ?? ".", name))
+    .find((path) => exists(files, path) !== false);
+}
+
+/** A service that also has `image` needs no source. */
+function isBuilt(files: Project["files"], service: Value): boolean {
+  const build = service.get("build");
+  if (!build.isSet) return false;
+  if (!service.get("image").text() || insistsOnBuild(service) || build.get("dockerfile_inline").isSet)
+    return true;
+  return dockerfileOf(files, build) !== undefined;
+}
+
+function insistsOnBuild(service: Value): boolean {
+  const { node } = service.get("pull_policy");
+  return node?.kind === "text" && ["build", "never"].includes(node.text);
+}
+
 /** The image of a service. One that names the `image` of a built service gets the built one. */
-export function imageOf({ name: project, services }: Project, name: string, service: Value): string {
-  if (service.get("build").isSet) return builtImageOf(project, name);
+export function imageOf({ name: project, services, files }: Project, name: string, service: Value): string {
+  if (isBuilt(files, service)) return builtImageOf(project, name);
   const image = service.get("image").required([/^[a-z\d][\w./:@-]*$/i, "the name of an image"]) ?? "none";
   const plain = (text = ""): string => qualify(text).replace(/:latest$/, "");
   const [builder] =
-    [...services].find(
-      ([, one]) => one.get("build").isSet && plain(one.get("image").text()) === plain(image),
-    ) ?? [];
+    [...services].find(([, one]) => plain(one.get("image").text()) === plain(image) && isBuilt(files, one)) ??
+    [];
   return builder === undefined ? qualify(image) : builtImageOf(project, builder);
 }
 
+function expectPath({ files, findings }: Project, value: Value, path: string): string {
+  attempt(
+    findings,
+    value,
+    () => files.inspect(path) ?? value.miss(`needs ${files.label(path)}, which does not exist`),
+  );
+  return path;
+}
+
 export function buildOf(project: Project, name: string, service: Value): Build | undefined {
-  const { files, findings, lookup } = project;
-  const build = service.get("build").check("service.build");
+  const { files, lookup } = project;
+  const build = service.get("build");
   if (!build.isSet) return undefined;
+  if (!isBuilt(files, service))
+    return build.warn("is ignored, because its Dockerfile is not here; the image is pulled");
+  if (service.get("image").text()?.includes("/") && !insistsOnBuild(service))
+    build.warn(
+      "is used, whereas Compose first tries to pull the image; remove build to pull it, or remove image",
+    );
+  build.check("service.build");
   const given = build.get("context").text(forms.line) ?? ".";
   if (/^(\w+:\/\/|git@)/.test(given)) return build.get("context").refuse("must be a directory, not a URL");
   const context = tidy(given);
   const file = build.get("dockerfile").text(forms.line);
-  const dockerfile = file && (file.startsWith("/") ? file : posix.join(context, file));
-  attempt(findings, build, () => {
-    const missing = [context, dockerfile].find((path) => path !== undefined && !files.inspect(path));
-    if (missing !== undefined) build.miss(`needs ${files.label(missing)}, which does not exist`);
-  });
+  const dockerfile = file && pathFrom(context, file);
+  expectPath(project, build, exists(files, context) ? (dockerfile ?? context) : context);
   const flag = (option: string, value: string | undefined) =>
     value === undefined ? [] : [`--${option}=${value}`];
   const pairs = (option: string, key: string): string[] =>
@@ -72,6 +108,23 @@ export function buildOf(project: Project, name: string, service: Value): Build |
     ...(build.get("no_cache").boolean() ? ["--no-cache"] : []),
     ...(build.get("pull").boolean() ? ["--pull"] : []),
   ];
+  const otherContexts = new Map<string, string>();
+  for (const [key, value] of build.get("additional_contexts").entries()) {
+    const source = value.required([
+      /^(docker-image:\/\/\S+|[^:\p{Cc}]+)$/u,
+      "a directory or docker-image://IMAGE",
+    ]);
+    if (source?.includes(":")) options.push(`--build-context=${key}=${source}`);
+    else if (source !== undefined)
+      otherContexts.set(key, files.locate(expectPath(project, value, tidy(source))));
+  }
   const inline = build.get("dockerfile_inline").text();
-  return { image: builtImageOf(project.name, name), at: build.at, context, dockerfile, inline, options };
+  // A context such as . exists in both places that `locate` considers, so its Dockerfile decides.
+  const found = dockerfileOf(files, build);
+  const isInPlace = found !== undefined && files.locate(found) === found;
+  const paths = {
+    context: isInPlace ? context : files.locate(context),
+    dockerfile: dockerfile && files.locate(dockerfile),
+  };
+  return { image: builtImageOf(project.name, name), at: build.at, ...paths, otherContexts, inline, options };
 }

@@ -17,23 +17,24 @@ const unlabelled = "nothing on the machines reads these labels";
 /** Every key that the conversion knows. A test compares docs/reference/compose.md with this table. */
 export const keys = {
   "top level": {
-    supported: words("name version services networks volumes secrets configs x-flotilla"),
-    refused: {
-      include: "copy the included services into this file, or apply them as a project of their own",
-    },
+    supported: words("name version include services networks volumes secrets configs x-flotilla"),
   },
+  include: { supported: words("path project_directory env_file") },
   "x-flotilla": {
-    supported: words("backup backup_interval interval max_data_loss metadata machine"),
+    supported: words("backup backup_interval interval max_data_loss metadata machine address failover_delay"),
   },
   service: {
-    supported: words(`annotations build cap_add cap_drop command configs container_name cpu_shares cpus cpuset
-      depends_on deploy devices dns dns_opt dns_search entrypoint env_file environment expose extends extra_hosts
+    supported: words(`annotations build cap_add cap_drop cgroup command configs container_name
+      cpu_period cpu_quota cpu_shares cpus cpuset depends_on deploy device_cgroup_rules
+      devices dns dns_opt dns_search entrypoint env_file environment expose extends extra_hosts
       group_add healthcheck hostname image init ipc labels links mac_address mem_limit mem_reservation memswap_limit
-      network_mode networks oom_score_adj pid pids_limit platform ports privileged profiles read_only restart scale
+      network_mode networks oom_score_adj pid pids_limit platform ports post_start pre_stop privileged profiles read_only restart scale
       secrets security_opt shm_size stdin_open stop_grace_period stop_signal sysctls tmpfs tty ulimits user
       userns_mode uts volumes volumes_from working_dir x-flotilla`),
     ignored: {
       ...each("logging attach", "output goes to the journal; see flotillactl journal"),
+      ...each("mem_swappiness oom_kill_disable", "cgroup v2 has no such setting"),
+      ...each("cpu_count cpu_percent isolation", "it applies to Windows"),
       develop: "it applies to docker compose watch",
       domainname: "Podman cannot set it; put the full name in hostname",
       pull_policy: "each apply resolves the image",
@@ -41,23 +42,33 @@ export const keys = {
     refused: {
       runtime: "containers run with Podman's default runtime",
       external_links: "publish a port of the other container, and use its name in the cluster's DNS",
+      provider: "run the service in a container, with image",
       gpus: "list the device under devices",
       cgroup_parent: "a container must stay in the cgroup of its unit, where fencing can stop it",
     },
   },
   "service.x-flotilla": { supported: words("routes port replicas after") },
   "service.build": {
-    supported: words("context dockerfile dockerfile_inline args target labels network no_cache pull"),
+    supported: words(
+      "context additional_contexts dockerfile dockerfile_inline args target labels network no_cache pull",
+    ),
     ignored: {
       ...each("cache_from cache_to", "the build uses the local cache"),
+      platforms: "the image is built for the service's platform",
       tags: "the image is named after the project and the service",
     },
   },
   "service.depends_on": { supported: words("condition required restart") },
   "service.deploy": {
-    supported: words("replicas resources update_config"),
-    ignored: each("labels mode rollback_config endpoint_mode", swarm),
-    refused: { placement: "use metadata in x-flotilla", restart_policy: "use restart" },
+    supported: words("replicas resources restart_policy update_config"),
+    ignored: {
+      ...each("labels mode rollback_config endpoint_mode", swarm),
+      placement: `${swarm}; use metadata in x-flotilla`,
+    },
+  },
+  "service.deploy.restart_policy": {
+    supported: words("condition max_attempts"),
+    ignored: each("delay window", swarm),
   },
   "service.deploy.update_config": {
     supported: words("monitor"),
@@ -84,6 +95,7 @@ export const keys = {
     supported: words("target published host_ip protocol"),
     ignored: { mode: swarm, ...each("name app_protocol", "a port is named after its protocol and number") },
   },
+  "service.post_start": { supported: words("command user privileged working_dir environment") },
   "service.secrets": { supported: words("source target uid gid mode") },
   "service.ulimits": { supported: words("soft hard") },
   "service.volumes": {
@@ -94,7 +106,7 @@ export const keys = {
   "service.volumes.volume": { supported: words("nocopy") },
   "service.volumes.tmpfs": { supported: words("size mode") },
   network: {
-    supported: words("name driver external internal enable_ipv6 ipam labels"),
+    supported: words("name driver driver_opts external internal enable_ipv6 ipam labels"),
     ignored: { attachable: swarm },
   },
   "network.ipam": { supported: words("driver config") },

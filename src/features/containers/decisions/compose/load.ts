@@ -1,9 +1,11 @@
 import { posix } from "node:path";
 import { describeError, FlotillaError } from "../../../../util/error.ts";
 import { decodeSettings } from "../../../../util/text-file.ts";
-import { limits, mapNode, type Node, parseYaml } from "./document.ts";
+import { limits, mapNode, type Node, parseYaml, textNode } from "./document.ts";
 import { createFindings, type Findings } from "./findings.ts";
 import { merge, normalize } from "./merge.ts";
+import { composeFileNames } from "./names.ts";
+import { exists, pathFrom, type RelocatedFiles, rebase, relocate } from "./paths.ts";
 import { forms, Value } from "./values.ts";
 import { createInterpolate, type EnvironmentSource, interpolateAll, parseEnvironment } from "./variables.ts";
 
@@ -23,17 +25,21 @@ export interface ProjectFiles {
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** The VOLUMEs of the containers' images as far as they are known, by the stem of the unit: `shop-db`. */
   readonly imageVolumes?: ReadonlyMap<string, readonly string[]> | undefined;
+  /** The texts of the units in the cluster, by name. */
+  readonly deployed?: ReadonlyMap<string, string> | undefined;
   /** The path for messages. */
   label(path: string): string;
   /** Undefined if the path does not exist. */
   inspect(path: string): Entry | undefined;
   read(path: string, bytesMax: number): Uint8Array;
+  /** The files below a directory that other users cannot read, relative to it. */
+  privateFiles(path: string, excluded: readonly string[]): string[];
 }
 
 /** A Compose project after interpolation and merging. */
 export interface Project extends EnvironmentSource {
   readonly name: string;
-  readonly files: ProjectFiles;
+  readonly files: RelocatedFiles;
   readonly root: Value;
   /** The services of the active profiles. */
   readonly services: ReadonlyMap<string, Value>;
@@ -59,56 +65,135 @@ export function readSource(
   path: string,
   place: { readonly at: string },
 ): string | undefined {
-  sources.add(posix.normalize(path));
+  sources.add(posix.normalize(files.locate(path)));
   const read = (): string | null =>
     files.inspect(path) ? decodeSettings(files.read(path, limits.bytes), files.label(path)) : null;
   const text = attempt(findings, place, read);
   return text === null ? undefined : (text ?? "");
 }
 
+type Reader = Loader & EnvironmentSource;
+
+const loaderOf = (files: ProjectFiles, findings: Findings): Loader => ({
+  files: relocate(files, ".", findings),
+  findings,
+  sources: new Set(),
+});
+
+/** Adds the variables of environment files. Those that are already set take precedence, and then those of later files. */
+function withVariables(reader: Reader, paths: readonly string[]): Reader {
+  const added = new Map<string, string>();
+  const next = { ...reader, lookup: (name: string) => reader.lookup(name) ?? added.get(name) };
+  for (const path of paths) {
+    const at = reader.files.label(path);
+    for (const [name, { text }] of parseEnvironment(readSource(reader, path, { at }) ?? "", at, next))
+      added.set(name, text);
+  }
+  return next;
+}
+
+function parse(loader: Loader, path: string, place = { at: loader.files.label(path) }): Node | undefined {
+  const { files, findings } = loader;
+  const text = readSource(loader, path, place);
+  if (text === undefined) return findings.refuse(place, `${files.label(path)} does not exist`);
+  return parseYaml(text, files.label(path), findings);
+}
+
 /** Reads a Compose file with its override file and `.env`. Undefined if a file cannot be parsed. */
 export function loadProject(file: string, files: ProjectFiles, findings: Findings): Project | undefined {
-  const loader = { files, findings, sources: new Set<string>() };
-  const interpolate = createInterpolate(findings);
   // An absolute path would mean a directory of the machines.
   const known = new Map([...Object.entries(files.environment), ["PWD", "."]]);
-  const source = { findings, interpolate, lookup: (name: string) => known.get(name) };
-  const dotEnv = { at: files.label(".env") };
-  for (const [name, { text }] of parseEnvironment(
-    readSource(loader, ".env", dotEnv) ?? "",
-    dotEnv.at,
-    source,
-  ))
-    known.set(name, known.get(name) ?? text);
-
-  const parse = (path: string, place = { at: files.label(path) }): Node | undefined => {
-    const text = readSource(loader, path, place);
-    if (text === undefined) return findings.refuse(place, `${files.label(path)} does not exist`);
-    return parseYaml(text, files.label(path), findings);
-  };
-  const expand = (node: Node): Node =>
-    normalize(interpolateAll(node, (one) => interpolate(one.text, one, source.lookup)));
-  const paths = known.get("COMPOSE_FILE")?.split(":") ?? [file, ...overridesOf(file, loader)];
-  const documents = paths.map((path) => parse(path));
+  const source = { interpolate: createInterpolate(findings), lookup: (name: string) => known.get(name) };
+  const top = withVariables({ ...loaderOf(files, findings), ...source }, [".env"]);
+  const listed = composeFileNames.includes(file) ? top.lookup("COMPOSE_FILE") : undefined;
+  const paths = listed
+    ? listed.split(top.lookup("COMPOSE_PATH_SEPARATOR") || ":")
+    : [file, ...overridesOf(file, top)];
+  const documents = paths.map((path) => parse(top, path));
   if (!documents.every((one) => one !== undefined)) return undefined;
   const given = documents.map((one) => new Value(one, "", one.at, findings).get("name"));
-  const name = nameOf(given.findLast(({ isSet }) => isSet) ?? given[0], files.name, source);
+  const name = nameOf(given.findLast(({ isSet }) => isSet) ?? given[0], files.name, top);
   known.set("COMPOSE_PROJECT_NAME", name);
-  const readOther = (path: string, place: Value): Node | undefined => {
-    const other = parse(path, place);
-    return other && expand(other);
+  const directory = posix.dirname(posix.normalize(paths[0] ?? file));
+  const inner = `${directory}/.env`;
+  const reader = {
+    ...withVariables(top, directory !== "." && exists(files, inner) ? [inner] : []),
+    files: relocate(files, directory, findings),
   };
-  const merged = documents
-    .map((one) => withExtends(expand(one), findings, readOther))
-    .reduce<Node | undefined>((base, over) => merge(base, over), undefined);
+  const merged = combine(reader, documents, ".", { includes: INCLUDES_MAX });
   const root = new Value(merged, "", files.label(file), findings).check("top level");
-  const profiles = (known.get("COMPOSE_PROFILES") ?? "").split(",").map((one) => one.trim());
-  return { ...loader, ...source, name, root, services: activeServices(root.get("services"), profiles) };
+  const profiles = (reader.lookup("COMPOSE_PROFILES") ?? "").split(",").map((one) => one.trim());
+  return { ...reader, name, root, services: activeServices(root.get("services"), profiles) };
+}
+
+const INCLUDES_MAX = 100;
+
+interface Budget {
+  includes: number;
+}
+
+/** Merges documents whose paths are relative to `directory`, each after the files that it includes. */
+function combine(
+  reader: Reader,
+  documents: readonly Node[],
+  directory: string,
+  budget: Budget,
+): Node | undefined {
+  const { findings, interpolate, lookup } = reader;
+  const expand = (node: Node): Node =>
+    normalize(interpolateAll(node, (one) => interpolate(one.text, one, lookup)));
+  const readOther = (path: string, place: Value): Node | undefined => {
+    const other = parse(reader, path, place);
+    return other && rebase(expand(other), posix.dirname(posix.normalize(path)));
+  };
+  return documents
+    .flatMap((one) => {
+      const document = rebase(expand(one), directory);
+      const items = new Value(document, "", one.at, findings).get("include").items();
+      return [
+        ...items.flatMap((item) => readIncluded(reader, item, directory, budget) ?? []),
+        withExtends(document, findings, readOther),
+      ];
+    })
+    .reduce<Node | undefined>((base, over) => merge(base, over), undefined);
+}
+
+function readIncluded(reader: Reader, item: Value, from: string, budget: Budget): Node | undefined {
+  const isShort = item.node?.kind === "text";
+  const pathsOf = (value: Value): string[] =>
+    value.texts([/^(?!\w+:\/\/|git@)[^\p{Cc}]+$/u, "a local path"]).map((path) => pathFrom(from, path));
+  const setting = (key: string): string[] => (isShort ? [] : pathsOf(item.check("include").get(key)));
+  const paths = isShort ? pathsOf(item) : setting("path");
+  if (paths[0] === undefined) return item.refuse("must name a file");
+  budget.includes -= paths.length;
+  if (budget.includes < 0) return item.refuse(`forms a cycle, or names more than ${INCLUDES_MAX} files`);
+  const [directory = posix.dirname(paths[0])] = setting("project_directory");
+  const given = setting("env_file");
+  for (const path of given)
+    if (exists(reader.files, path) === false)
+      item.miss(`names ${reader.files.label(path)}, which does not exist`);
+  const inner = withVariables(reader, given.length > 0 ? given : [pathFrom(directory, ".env")]);
+  const documents = paths.flatMap((path) => parse(reader, path, item) ?? []);
+  const included = combine(inner, documents, directory, budget);
+  return included && withDefaults(included, inner, directory);
+}
+
+/** Fills in what depends on an included project's own directory and variables: build contexts, and variables without a value. */
+function withDefaults(node: Node, reader: Reader, directory: string, path = ""): Node {
+  const name = /^\/services\/[^/]+\/(?:environment|build\/args)\/(.+)/.exec(path)?.[1];
+  const text = node.kind === "null" && name !== undefined ? reader.lookup(name) : undefined;
+  if (text !== undefined) return textNode(node.at, text);
+  if (node.kind !== "map") return node;
+  const entries = new Map<string, Node>();
+  if (/^\/services\/[^/]+\/build$/.test(path)) entries.set("context", textNode(node.at, directory));
+  for (const [key, one] of node.entries)
+    entries.set(key, withDefaults(one, reader, directory, `${path}/${key}`));
+  return mapNode(node.at, entries);
 }
 
 /** This reads the text, so that it also has an answer for a file with errors. */
 export function mentionsExtension(file: string, files: ProjectFiles): boolean {
-  const loader = { files, findings: createFindings(), sources: new Set<string>() };
+  const loader = loaderOf(files, createFindings());
   return [file, ...overridesOf(file, loader)].some((path) =>
     /^[ \t]*["']?x-flotilla["']?[ \t]*:/m.test(readSource(loader, path, { at: path }) ?? ""),
   );
@@ -155,7 +240,7 @@ function activeServices(all: Value, active: readonly string[]): Map<string, Valu
   return new Map(services);
 }
 
-const EXTENDS_MAX = 10;
+const EXTENDS_MAX = 11;
 
 /** Replaces each service that has `extends` by its merge with the service that it names. */
 function withExtends(
@@ -168,13 +253,10 @@ function withExtends(
   const resolve = (home: Node, service: Value, depth: number): Node | undefined => {
     const link = service.get("extends");
     if (!link.node || !service.node) return service.node;
-    if (depth > EXTENDS_MAX) return link.refuse(`forms a cycle, or more than ${EXTENDS_MAX} levels`);
+    if (depth >= EXTENDS_MAX) return link.refuse(`forms a cycle, or more than ${EXTENDS_MAX} levels`);
     const isShort = link.node.kind === "text";
     const name = (isShort ? link : link.check("service.extends").get("service")).required();
     const path = isShort ? undefined : link.get("file").text();
-    // The paths in another directory's file would be relative to that directory.
-    if (path !== undefined && posix.dirname(posix.normalize(path)) !== ".")
-      return link.refuse("must name a file in the project's directory");
     if (path !== undefined && !others.has(path)) others.set(path, read(path, link));
     const other = path === undefined ? home : others.get(path);
     if (other === undefined || name === undefined) return undefined;

@@ -5,7 +5,7 @@ import { mapNode, type Node, type Text, textNode } from "./document.ts";
 
 /** These may be a list of `KEY=VALUE` or of names, and are merged as mappings. */
 const mappings =
-  /^(services\/\*\/(environment|labels|annotations|sysctls|depends_on|networks|build\/(args|labels))|networks\/\*\/labels)$/;
+  /^(services\/\*\/(((post_start|pre_stop)\/)?environment|labels|annotations|sysctls|depends_on|networks|build\/(args|labels|additional_contexts))|networks\/\*\/labels)$/;
 /** These may be a single value. */
 const lists = /^services\/\*\/(dns|dns_search|env_file|tmpfs)$/;
 const replaced = /^services\/\*\/(command|entrypoint|healthcheck\/test)$/;
@@ -23,7 +23,18 @@ export function normalize(node: Node, path = ""): Node {
   if (node.kind === "text" && lists.test(path)) return tagged({ at: node.at, kind: "list", items: [node] });
   if (node.kind === "list" && mappings.test(path) && node.items.every(isText))
     return tagged(mapNode(node.at, node.items.map(splitAssignment)));
+  if (node.kind === "list" && /^services\/\*\/(post_start|pre_stop)$/.test(path))
+    return { ...node, items: node.items.map((one) => normalize(one, path)) };
   if (node.kind !== "map") return node;
+  // The former syntax of an external network's name.
+  const external = path === "networks/*" ? node.entries.get("external") : undefined;
+  if (external?.kind === "map")
+    return normalize(
+      tagged(
+        mapNode(node.at, [...node.entries, ...external.entries, ["external", textNode(external.at, "true")]]),
+      ),
+      path,
+    );
   if (path === "services/*/extra_hosts")
     return tagged({ at: node.at, kind: "list", items: [...node.entries].flatMap(hostsOf) });
   const entries = [...node.entries].map(([key, one]) => [key, normalize(one, below(path, key))] as const);

@@ -1,6 +1,7 @@
 import { posix } from "node:path";
 import { isBelow } from "../../../../core/unit/values.ts";
 import { attempt, type Entry, type Project } from "./load.ts";
+import { modeOf } from "./scalars.ts";
 import { type Form, forms, type Value } from "./values.ts";
 
 /** An item of a service's `volumes`, in either syntax. */
@@ -56,7 +57,7 @@ function parseLong(item: Value): Parsed | undefined {
   const kind = type.isSet ? type.oneOf("volume", "bind", "tmpfs") : type.required();
   const bind = item.get("bind").check("service.volumes.bind");
   const tmpfs = item.get("tmpfs").check("service.volumes.tmpfs");
-  const [size, mode] = [tmpfs.get("size").text(forms.size), tmpfs.get("mode").text(forms.mode)];
+  const [size, mode] = [tmpfs.get("size").text(forms.size), modeOf(tmpfs.get("mode"))];
   const path: Form = [/^[^:\p{Cc}]+$/u, "a name or path without a colon"];
   const source = kind === "bind" ? item.get("source").required(path) : (item.get("source").text(path) ?? "");
   if (kind === undefined || target === undefined || source === undefined) return undefined;
@@ -68,7 +69,7 @@ function parseLong(item: Value): Parsed | undefined {
     isCopied: !item.get("volume").check("service.volumes.volume").get("nocopy").boolean(),
     isCreated: bind.get("create_host_path").boolean() ?? false,
     options: (kind === "tmpfs"
-      ? [size && `size=${size.replace(/i?b$| /gi, "")}`, mode && `mode=${mode.replace("o", "")}`]
+      ? [size && `size=${size.replace(/i?b$| /gi, "")}`, mode && `mode=${mode}`]
       : [bind.get("propagation").oneOf(...propagations), bind.get("selinux").oneOf("z", "Z")]
     ).filter((option) => option !== undefined),
   };
@@ -140,11 +141,18 @@ function ownMounts({ files, findings }: Project, name: string, service: Value): 
     });
 }
 
+/** Both names may be those of a file. Directories are often named after a domain, though. */
+export const mayBeFile = ({ source, target }: Mount): boolean =>
+  [source, target].every((path) => /[^/]\.(?!d$)[a-z]\w*$|[A-Z][a-z]+file$/.test(path));
+
+const fileName =
+  /file$|\.(co?nf|config|cfg|ini|env|properties|json\w?|ya?ml|toml|xml|hcl|vcl|txt|csv|log|list|template|tm?pl|pem|crt|cer|key|pub|p12|pfx|jks|ovpn|db|sqlite3?|sql|sock|socket|sh|py|rb|php|lua|exs|[cm]?js|ts|css|html?|png|jpg|svg|ico|jar|gz|zip)$/;
+
 /** Of a source that does not exist, only the names can tell whether a file was meant. */
-export const isFile = ({ entry, source, target }: Mount): boolean =>
-  entry
-    ? entry.kind === "file"
-    : [source, target].every((path) => /[^/]\.(?!d$)[a-z]\w*$|[A-Z][a-z]+file$/.test(path));
+export const isFile = (mount: Mount): boolean =>
+  mount.entry
+    ? mount.entry.kind === "file"
+    : mayBeFile(mount) && [mount.source, mount.target].some((path) => fileName.test(path));
 
 /** The relative directories that a container can write to. They are in the dataset, also for containers that only read them. */
 export const writableDirectories = (mounts: readonly Mount[]): string[] =>

@@ -1,3 +1,4 @@
+import { parseAddress } from "../../../addresses/options.ts";
 import type { Project } from "./load.ts";
 import { describeUnit } from "./names.ts";
 import { literal, quote } from "./quoting.ts";
@@ -6,6 +7,21 @@ import { type Form, forms, type Value } from "./values.ts";
 
 const address: Form = [/^[\da-f.:/-]+$/i, "an address"];
 const hostName: Form = [/^[\w.-]+$/, "a host name"];
+
+export const route: Form = [/^(http:\/\/)?[a-z\d.-]+(\/[\w./~-]*)?$/i, "[http://]HOST[/PREFIX]"];
+export const isProxyPort = (port: number): boolean => port === 80 || port === 443;
+
+/** The service whose network this one uses. */
+export function networkOwnerOf(
+  { name, services }: Pick<Project, "name" | "services">,
+  service: Value,
+): string | undefined {
+  const [kind, other] = service.get("network_mode").text()?.split(":") ?? [];
+  if (kind !== "container") return other;
+  return [...services].find(
+    ([key, one]) => (one.get("container_name").text() ?? `${name}-${key}-1`) === other,
+  )?.[0];
+}
 
 /** Connects a container of the group to its networks, and returns their keys. `aliases` are its names there. */
 export function writeNetworks(
@@ -16,9 +32,16 @@ export function writeNetworks(
   container: string,
 ): string[] {
   const mode = service.get("network_mode");
-  const text = mode.text([/^(host|none|bridge|service:.+)$/, "host, none, bridge or service:NAME"]);
+  const text = mode.text([
+    /^(host|none|bridge|(service|container):.+)$/,
+    "host, none, bridge, service:NAME or container:NAME",
+  ]);
   if (text !== undefined) {
-    const [, other] = text.split(":");
+    const other = networkOwnerOf({ name: project, services }, service);
+    if (other === undefined && text.includes(":"))
+      mode.refuse(
+        "names a container of another project, which may run on another machine; add its file under include",
+      );
     if (service.get("networks").isSet) mode.refuse("cannot be combined with networks");
     if (other !== undefined && !services.has(other)) mode.refuse("names a service that does not exist");
     unit.option("Network", "network", other === undefined ? text : `${project}-${other}.container`);
@@ -72,13 +95,15 @@ export function convertNetwork({ name: project, root }: Project, key: string): O
     network
       .get("external")
       .warn("joins only containers that happen to run on the same machine as the project");
-  network.get("driver").oneOf("bridge");
+  if (network.get("driver").oneOf("bridge", "overlay") === "overlay")
+    network.get("driver").warn("is replaced by bridge, because the project runs on one machine");
   unit.add("Unit", "Description", describeUnit(project, `Network ${key}`));
   unit.add("Network", "NetworkName", name);
   // For the addresses of its containers; see recall_addresses in compose.sh.
   unit.add("Service", "RuntimeDirectory", `flotilla-compose/@${name}`);
   if (network.get("internal").boolean()) unit.add("Network", "Internal", "true");
   if (network.get("enable_ipv6").boolean()) unit.add("Network", "IPv6", "true");
+  writeDriverOptions(unit, network.get("driver_opts"));
   const ipam = network.get("ipam").check("network.ipam");
   ipam.get("driver").oneOf("default");
   for (const config of ipam.get("config").items()) {
@@ -96,8 +121,27 @@ export function convertNetwork({ name: project, root }: Project, key: string): O
   return unit.finish(`${unit.stem}.network`);
 }
 
+const driverOptionRemedies = new Map([
+  ["bridge.host_binding_ipv4", "put the address before each item of ports"],
+  ["bridge.enable_icc", "to separate containers, give them different networks with internal: true"],
+  ["bridge.enable_ip_masquerade", "to prevent outgoing connections, set internal: true"],
+  ["enable_ipv6", "set enable_ipv6"],
+]);
+
+function writeDriverOptions(unit: UnitWriter, options: Value): void {
+  for (const [key, value] of options.entries()) {
+    const name = key.replace("com.docker.network.", "");
+    if (name === "driver.mtu")
+      for (const mtu of value.texts(forms.count)) unit.add("Network", "Options", `mtu=${mtu}`);
+    else if (name === "bridge.name")
+      for (const bridge of value.texts([/^[\w.-]{1,15}$/, "the name of an interface"]))
+        unit.add("Network", "PodmanArgs", `--interface-name=${bridge}`);
+    else value.warn(`is ignored: ${driverOptionRemedies.get(name) ?? "it applies to Docker's driver"}`);
+  }
+}
+
 /** A port of the machine that leads to a container. */
-interface Published {
+export interface Published {
   readonly name: string;
   readonly port: number;
   readonly target: number;
@@ -124,13 +168,22 @@ function rangeOf(text: string): { readonly first: number; readonly count: number
 const RESERVED_MAX = 16;
 
 /** Publishes and reserves the ports of a container, and routes host names to one of them. */
-export function writePorts(unit: UnitWriter, { root }: Project, service: Value): void {
+export function writePorts(unit: UnitWriter, { root }: Project, service: Value): Published[] {
+  const virtual = root
+    .get("x-flotilla")
+    .get("address")
+    .texts()
+    .map((text) => parseAddress(text)?.ip);
   const isPinned = root.get("x-flotilla").get("machine").isSet;
   const isHost = service.get("network_mode").text() === "host";
   if (isHost && service.get("ports").isSet) service.get("ports").warn("is ignored with network_mode: host");
   const ports = (isHost ? [] : service.get("ports").items()).flatMap((item): Published[] => {
     const [, ip = "", given = "", inside = "", kind = "tcp"] = shortPort.exec(portText(item)) ?? [];
-    const outside = given === "0" ? "" : given;
+    const choice = rangeOf(given);
+    const isChoice = choice !== undefined && choice.count > 1 && rangeOf(inside)?.count === 1;
+    if (isChoice)
+      item.warn(`publishes ${choice.first}, whereas Docker takes any free port of the range; write one port`);
+    const outside = isChoice ? String(choice.first) : given.replace(/^0$/, "");
     const [from, to] = [rangeOf(outside), rangeOf(inside)];
     if (!to || (outside !== "" && from?.count !== to.count))
       return item.refuse("must be [[ADDRESS:]PORT:]PORT[/udp], where ranges have the same length") ?? [];
@@ -139,17 +192,19 @@ export function writePorts(unit: UnitWriter, { root }: Project, service: Value):
     const bound = /^[^[].*:|^:/.test(ip) ? `[${ip}]` : ip;
     const prefix = bound === "" ? outside && `${outside}:` : `${bound}:${outside}:`;
     unit.add("Container", "PublishPort", `${prefix}${inside}${suffix}`);
-    if (!isPinned && !/^(|0\.0\.0\.0|127\..*|\[::1?\])$/.test(bound))
+    const isVirtual = virtual.includes(ip.replace(/[[\]]/g, ""));
+    if (!isPinned && !isVirtual && !/^(|0\.0\.0\.0|127\..*|\[::1?\])$/.test(bound))
       item.warn("is bound to an address that other machines may lack after a failover; remove the address");
     // The cluster publishes a Port= at the machine's address.
     if (!from || /^(127\.|\[::1\])/.test(bound)) return [];
     return Array.from({ length: Math.min(from.count, RESERVED_MAX) }, (_, index) => {
       const [port, target] = [from.first + index, to.first + index];
       unit.add("X-Flotilla", "Port", `${protocol}-${port}:${port}${suffix}`);
-      return { name: `${protocol}-${port}`, port, target, isRoutable: protocol === "tcp" };
+      return { name: `${protocol}-${port}`, port, target, isRoutable: protocol === "tcp" && !isVirtual };
     });
   });
   writeRoutes(unit, service.get("x-flotilla"), ports, isHost);
+  return ports;
 }
 
 function writeRoutes(
@@ -159,7 +214,7 @@ function writeRoutes(
   isHost: boolean,
 ): undefined {
   const [routes, chosen] = [extension.get("routes"), extension.get("port")];
-  const hosts = routes.texts([/^(http:\/\/)?[a-z\d.-]+(\/[\w./~-]*)?$/i, "[http://]HOST[/PREFIX]"]);
+  const hosts = routes.texts(route);
   const wanted = chosen.count();
   if (hosts.length === 0) return chosen.isSet ? chosen.warn("is ignored without routes") : undefined;
   if (isHost && wanted) unit.add("X-Flotilla", "Port", `tcp-${wanted}:${wanted}`);
@@ -169,7 +224,7 @@ function writeRoutes(
       : ports.find(({ target, isRoutable }) => isRoutable && (wanted ?? target) === target);
   if (!found)
     return routes.refuse(`needs a port that the proxies can reach: add "8080:${wanted ?? 80}" to ports`);
-  if (found.port === 80 || found.port === 443)
+  if (isProxyPort(found.port))
     routes.warn(
       `leads to port ${found.port}, which the proxy occupies on its machines; publish another port`,
     );

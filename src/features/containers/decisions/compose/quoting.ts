@@ -26,22 +26,33 @@ export const isPlain = (value: string): boolean =>
 export const environmentLine = (name: string, value: string): string =>
   `${name}="${value.replace(/["\\`$]/g, "\\$&")}"\n`;
 
-/** Splits a command as a shell does, without expanding anything. Undefined if a quote is not closed. */
-export function splitCommand(text: string): string[] | undefined {
+export interface SplitCommand {
+  readonly words: readonly string[];
+  /** The unquoted operator of a shell at which the command ends. */
+  readonly operator: string | undefined;
+}
+
+const unescaped: Readonly<Record<string, string>> = { n: "\n", t: "\t", "\n": "" };
+
+/** Splits a command as Compose does, but joins continued lines. Undefined if a quote is not closed. */
+export function splitCommand(text: string): SplitCommand | undefined {
   const words: string[] = [];
   let word: string | undefined;
   let end = 0;
-  const parts = /([ \t\r\n]+)|\\(.)|'([^']*)'|"((?:[^"\\]|\\.)*)"|([^ \t\r\n'"\\]+)/gsy;
-  for (const [whole, space, escaped, single, double, plain] of text.matchAll(parts)) {
+  const parts = /([ \t\r\n]+|$)|([;&|<>])|'([^']*)'|"((?:[^"\\]|\\.)*)"|\\.|`[^`]*`|\$\([^()]*\)|[^'"\\]/gsy;
+  for (const [whole, space, operator, single, double] of text.matchAll(parts)) {
     end += whole.length;
-    if (escaped === "\n") continue;
-    if (space === undefined) {
-      word = (word ?? "") + (escaped ?? single ?? plain ?? double?.replace(/\\(?:\n|([$`"\\]))/g, "$1"));
+    if (whole === "\\\n") continue;
+    if (space === undefined && operator === undefined) {
+      word =
+        (word ?? "") +
+        (single ?? (double ?? whole).replace(/\\(.)/gs, (_, one: string) => unescaped[one] ?? one));
       continue;
     }
-    if (word !== undefined) words.push(word);
+    const isDescriptor = operator === ">" && /^\d+$/.test(word ?? "");
+    if (word !== undefined && !isDescriptor) words.push(word);
+    if (operator !== undefined) return { words, operator };
     word = undefined;
   }
-  if (end < text.length) return undefined;
-  return word === undefined ? words : [...words, word];
+  return end < text.length ? undefined : { words, operator: undefined };
 }

@@ -1,6 +1,7 @@
 import { type Text, textNode } from "./document.ts";
 import { type Project, readSource } from "./load.ts";
 import { environmentLine, literal, quote, splitCommand } from "./quoting.ts";
+import { warnOfResolver } from "./resolver.ts";
 import type { UnitWriter } from "./unit.ts";
 import { forms, type Value } from "./values.ts";
 import { parseEnvironment, parseRawEnvironment } from "./variables.ts";
@@ -11,8 +12,11 @@ import { parseEnvironment, parseRawEnvironment } from "./variables.ts";
 function wordsOf(value: Value): Text[] {
   const { node } = value;
   if (node?.kind !== "text") return value.items().flatMap((item) => item.scalar() ?? []);
-  const written = new Set(splitCommand(node.written.replaceAll("$$", () => "$")));
-  const words = splitCommand(node.text) ?? value.refuse("has a quote that is not closed") ?? [];
+  const written = new Set(splitCommand(node.written.replaceAll("$$", () => "$"))?.words);
+  const { words = [], operator } =
+    splitCommand(node.text) ?? value.refuse("has a quote that is not closed") ?? {};
+  if (operator)
+    value.warn(`ends at the unquoted ${operator}, as in Compose; quote it, or run the command with sh -c`);
   return words.map((word) => textNode(node.at, word, written.has(word) ? literalDollars(word) : ""));
 }
 
@@ -24,17 +28,53 @@ function jsonOf(words: readonly Text[]): Text {
   return textNode("", json("text"), json("written"));
 }
 
-export function writeCommand(unit: UnitWriter, service: Value): void {
-  const entrypoint = service.get("entrypoint");
-  const program = wordsOf(entrypoint);
-  if (entrypoint.isSet)
-    unit.expandedOption("Entrypoint", "entrypoint", program.length > 0 ? unit.protect(jsonOf(program)) : "");
-  const words = wordsOf(service.get("command")).map((word) => {
+function quotedWords(unit: UnitWriter, command: Value): string[] {
+  return wordsOf(command).map((word) => {
     // Quadlet drops an empty word, and systemd takes a semicolon for the end of the command.
     if (word.text !== "" && word.text !== ";") return quote(unit.protect(word));
     unit.add("Service", "Environment", "COMPOSE_EMPTY=");
     return quote(`${word.text}\${COMPOSE_EMPTY}`);
   });
+}
+
+/** The command lines for `post_start` or `pre_stop`. */
+export function hookCommands(
+  unit: UnitWriter,
+  { lookup }: Project,
+  hooks: Value,
+  container: string,
+): string[] {
+  return hooks.items().map((hook) => {
+    const words = quotedWords(unit, hook.check("service.post_start").get("command"));
+    if (words.length === 0) hook.get("command").refuse("is required");
+    const flags = [
+      ...hook
+        .get("user")
+        .texts(forms.word)
+        .map((user) => `--user=${literal(user)}`),
+      ...hook
+        .get("working_dir")
+        .texts(forms.line)
+        .map((path) => `--workdir=${literal(path)}`),
+      ...(hook.get("privileged").boolean() ? ["--privileged"] : []),
+      ...hook
+        .get("environment")
+        .entries()
+        .flatMap(([name, value]) => {
+          const text = value.isSet ? value.scalar()?.text : lookup(name);
+          return text === undefined ? [] : `--env=${unit.hide(`${name}=${text}`)}`;
+        }),
+    ];
+    return ["podman", "exec", ...flags.map(quote), container, ...words].join(" ");
+  });
+}
+
+export function writeCommand(unit: UnitWriter, service: Value): void {
+  const entrypoint = service.get("entrypoint");
+  const program = wordsOf(entrypoint);
+  if (entrypoint.isSet)
+    unit.expandedOption("Entrypoint", "entrypoint", program.length > 0 ? unit.protect(jsonOf(program)) : "");
+  const words = quotedWords(unit, service.get("command"));
   if (words.length > 0) unit.add("Container", "Exec", words.join(" "));
   else if (service.get("command").isSet && !entrypoint.isSet)
     service
@@ -42,7 +82,7 @@ export function writeCommand(unit: UnitWriter, service: Value): void {
       .warn("is empty, so the image's command runs; to prevent that, also set entrypoint");
 }
 
-function environmentOf(project: Project, service: Value): Map<string, Text> {
+export function environmentOf(project: Project, service: Value): Map<string, Text> {
   const { files, lookup } = project;
   const variables = new Map<string, Text>();
   for (const item of service.get("env_file").items()) {
@@ -70,9 +110,15 @@ function environmentOf(project: Project, service: Value): Map<string, Text> {
 /** Podman reads no longer line from an environment file. */
 const LINE_BYTES_MAX = 65_000;
 
-export function writeEnvironment(unit: UnitWriter, project: Project, service: Value): void {
+export function writeEnvironment(
+  unit: UnitWriter,
+  project: Project,
+  service: Value,
+  environment: ReadonlyMap<string, Text>,
+): void {
   let [lines, multiline] = ["", ""];
-  for (const [name, value] of environmentOf(project, service)) {
+  for (const [name, value] of environment) {
+    warnOfResolver(value, `${service.name}.environment.${name}`, project.findings);
     const line = `${name}=${value.text}`;
     if (!/^[^\s#=\0][^\s=\0]*$/.test(name) || line.includes("\0"))
       project.findings.refuse(value, `${service.name} has an invalid environment variable; write NAME=VALUE`);
@@ -154,12 +200,31 @@ export function writeHealth(
 
 const signals: Readonly<Record<string, number>> = { HUP: 1, INT: 2, QUIT: 3, USR1: 10, USR2: 12 };
 
-/** `isJob`: another service waits for this one to complete. */
-export function writeLifecycle(unit: UnitWriter, service: Value, isJob: boolean): void {
+interface Restart {
+  readonly restart: Value;
+  readonly policy: string | undefined;
+  readonly attempts: string | undefined;
+}
+
+/** As in Compose, `deploy.restart_policy` takes precedence. */
+function restartOf(service: Value): Restart {
+  const given = service.get("deploy").get("restart_policy").check("service.deploy.restart_policy");
+  if (given.isSet) {
+    const restart = given.get("condition");
+    const condition = restart.oneOf("none", "on-failure", "any", "no", "always", "unless-stopped") ?? "any";
+    const attempts = condition === "on-failure" ? given.get("max_attempts").text(forms.count) : undefined;
+    return { restart, policy: condition === "any" ? "always" : condition, attempts };
+  }
   const restart = service.get("restart");
-  const policies = /^(no|false|always|unless-stopped|on-failure(:\d{1,6})?)$/;
+  const policies = /^(no|none|false|always|unless-stopped|on-failure(:\d{1,6})?)$/;
   const [policy, attempts] =
     restart.text([policies, "no, always, unless-stopped or on-failure[:N]"])?.split(":") ?? [];
+  return { restart, policy, attempts };
+}
+
+/** `isJob`: another service waits for this one to complete. */
+export function writeLifecycle(unit: UnitWriter, service: Value, isJob: boolean): void {
+  const { restart, policy, attempts } = restartOf(service);
   const signal = service.get("stop_signal").text([/^[A-Za-z\d+-]+$/, "a signal such as SIGINT"]);
   const graceMs = service.get("stop_grace_period").duration();
   const graceS = graceMs === undefined ? undefined : Math.ceil(graceMs / 1_000);

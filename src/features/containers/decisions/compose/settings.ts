@@ -20,6 +20,9 @@ const singles: readonly Setting[] = [
   ["memswap_limit", undefined, "memory-swap", forms.size],
   ["cpus", undefined, "cpus", forms.number],
   ["cpu_shares", undefined, "cpu-shares", forms.count],
+  ["cpu_period", undefined, "cpu-period", forms.count],
+  ["cpu_quota", undefined, "cpu-quota", forms.number],
+  ["cgroup", undefined, "cgroupns", [/^(host|private)$/, "host or private"]],
   ["cpuset", undefined, "cpuset-cpus", forms.word],
   ["oom_score_adj", undefined, "oom-score-adj", forms.number],
   ["mac_address", undefined, "mac-address", forms.word],
@@ -33,6 +36,7 @@ const lists: readonly Setting[] = [
   ["cap_add", "AddCapability", "cap-add", forms.name],
   ["cap_drop", "DropCapability", "cap-drop", forms.name],
   ["devices", "AddDevice", "device", forms.word],
+  ["device_cgroup_rules", undefined, "device-cgroup-rule", forms.line],
   ["dns", "DNS", "dns", forms.word],
   ["dns_opt", "DNSOption", "dns-option", forms.word],
   ["dns_search", "DNSSearch", "dns-search", forms.word],
@@ -71,8 +75,16 @@ export function writeSettings(unit: UnitWriter, service: Value): void {
   writePairs(unit, "Sysctl", service.get("sysctls"));
   writeHosts(unit, service.get("extra_hosts"));
   writeUlimits(unit, service.get("ulimits"));
-  for (const item of service.get("security_opt").items()) {
+  const security = service.get("security_opt").items();
+  const isUnconfined =
+    service.get("privileged").boolean() ||
+    security.some((item) => /^apparmor[:=]unconfined$/.test(item.text() ?? ""));
+  for (const item of security) {
     const option = item.text(forms.word)?.replace(/^([\w-]+):/, "$1=");
+    if (!isUnconfined && /^no-new-privileges(=(true|1))?$/i.test(option ?? ""))
+      item.warn(
+        "has no-new-privileges, with which AppArmor on Debian 13 blocks signals between the container's processes, as PostgreSQL and nginx need them; remove it, or add apparmor=unconfined",
+      );
     if (/^seccomp=(?!unconfined$|\/)/.test(option ?? ""))
       item.refuse("must name a profile by its absolute path");
     unit.option(undefined, "security-opt", option?.replace("systempaths=unconfined", "unmask=ALL"));

@@ -2,9 +2,11 @@ import { createHash } from "node:crypto";
 import { posix } from "node:path";
 import { quadletDirectory } from "../../options.ts";
 import { attempt, type Project } from "./load.ts";
-import { type containerPath, isFile, isWithin, type Mount, targetsOf, tidy } from "./mounts.ts";
+import { containerPath, isFile, isWithin, type Mount, mayBeFile, targetsOf, tidy } from "./mounts.ts";
 import { dataDirectoryOf, describeUnit } from "./names.ts";
 import { literal, quote } from "./quoting.ts";
+import { namesResolver, resolverAdvice } from "./resolver.ts";
+import { modeOf } from "./scalars.ts";
 import { type OutputFile, UnitWriter } from "./unit.ts";
 import { forms, type Value } from "./values.ts";
 
@@ -13,7 +15,13 @@ import { forms, type Value } from "./values.ts";
 /** Files and directories of the project that travel as a container's artifact. */
 export interface Archive {
   readonly name: string;
-  readonly members: { readonly name: string; readonly path: string; readonly at: string }[];
+  readonly members: {
+    readonly name: string;
+    readonly path: string;
+    readonly at: string;
+    /** Files below `path` that ship as secrets. The archive has empty files to mount them on. */
+    readonly placeholders: readonly string[];
+  }[];
 }
 
 /** What the mounts of one container need beside its unit. */
@@ -40,15 +48,16 @@ export interface StorageContext {
 
 /** A unit's attachments are limited to 256 KiB together, which includes its environment and the script. */
 const ATTACHED_BYTES_MAX = 128 * 1024;
+const PRIVATE_FILES_MAX = 16;
 /** Only root can enter it, so its files can have any mode. */
 const runtime = "%t/flotilla-compose/%N";
 
 export function writeStorage(context: StorageContext, mounts: readonly Mount[]): Storage {
   context.unit.add("Service", "RuntimeDirectory", "flotilla-compose/%N");
   context.unit.add("Service", "RuntimeDirectoryMode", "0700");
-  const writer = new StorageWriter(context);
+  const writer = new StorageWriter(context, targetsOf(context.service, mounts));
   for (const mount of mounts) writer.mount(mount);
-  writer.otherVolumes(mounts);
+  writer.otherVolumes();
   for (const kind of ["secrets", "configs"] as const)
     for (const item of context.service.get(kind).items()) writer.secret(kind, item);
   warnOfHiddenWrites(context, mounts);
@@ -70,10 +79,12 @@ function warnOfHiddenWrites({ writable }: StorageContext, mounts: readonly Mount
 class StorageWriter {
   readonly storage: Storage;
   readonly #context: StorageContext;
+  readonly #targets: readonly string[];
   readonly #names = new Set<string>();
   #room = ATTACHED_BYTES_MAX;
 
-  constructor(context: StorageContext) {
+  constructor(context: StorageContext, targets: readonly string[]) {
+    this.#targets = targets;
     this.#context = context;
     const archive = { name: `${context.unit.stem}.files.tar`, members: [] };
     this.storage = { archive, volumes: [], data: undefined, writesOutside: false };
@@ -95,10 +106,10 @@ class StorageWriter {
   }
 
   /** `render` cannot know the image, so the container's start looks for VOLUMEs that have no mount. */
-  otherVolumes(mounts: readonly Mount[]): void {
-    const { project, unit, name, service, image, isReplicated } = this.#context;
+  otherVolumes(): void {
+    const { project, unit, name, image, isReplicated } = this.#context;
     const directory = isReplicated ? "-" : `${dataDirectoryOf(project.name)}/anonymous/${name}`;
-    const targets = targetsOf(service, mounts).map(literal);
+    const targets = this.#targets.map(literal);
     unit.run("ExecStartPre", "other_volumes", `--image=${image}`, directory, ...targets);
     unit.add("Service", "EnvironmentFile", `-${runtime}/@volumes`);
     unit.add("Container", "PodmanArgs", "$OTHER_VOLUMES");
@@ -175,14 +186,25 @@ class StorageWriter {
     const { source, value } = mount;
     if (posix.basename(source) === "docker.sock")
       return value.warn(
-        "is left out: the machines have no Docker socket, so whatever needs it will not work",
+        "is left out: the machines have no Docker socket, so whatever needs it will not work; in place of a proxy that reads labels, use routes in x-flotilla",
       );
     // Debian 13 has dropped this file.
     if (source === "/etc/timezone") return unit.add("Container", "Timezone", "local");
     this.storage.writesOutside ||= !mount.isReadOnly;
-    if (mount.isCreated && !mount.isReadOnly && !isFile(mount))
-      unit.run("ExecStartPre", "directory", literal(source));
+    if (this.#isCreated(mount)) unit.run("ExecStartPre", "directory", literal(source));
     this.#bind(literal(source), mount);
+  }
+
+  /** Whether a start creates the directory of the machine if it is missing. */
+  #isCreated(mount: Mount): boolean {
+    if (!mount.isCreated || isFile(mount)) return false;
+    if (!mount.isReadOnly && !mayBeFile(mount)) return true;
+    if (/^\/((dev|etc|lib|proc|run|sys|usr|var\/run)(\/|$)|$)/.test(mount.source)) return false;
+    // Release 0.6.0 did not create the others, and a further line would restart its containers.
+    const { project, unit, isReplicated } = this.#context;
+    const text = project.files.deployed?.get(`${unit.stem}${isReplicated ? "@" : ""}.service`) ?? "";
+    const source = quote(literal(mount.source));
+    return !text.includes(`=${source.replace(/^"|"$/g, "")}:`) || text.includes(` directory ${source}\n`);
   }
 
   /** A relative directory in the dataset. The project's files in it are merged into the data. */
@@ -216,8 +238,28 @@ class StorageWriter {
     const read = () => entry && attempt(findings, value, () => files.read(source, ATTACHED_BYTES_MAX));
     const path = isAttached
       ? this.#attached(posix.basename(source), read(), entry?.isExecutable ? "0555" : "0444")
-      : this.#archived(mount);
+      : this.#archived(mount, entry?.kind === "directory" ? this.#privateFiles(mount) : []);
     this.#bind(path, { ...mount, isReadOnly: true, options });
+  }
+
+  /** Mounts the private files of a shipped directory one by one, as far as they fit, and returns their names. */
+  #privateFiles(mount: Mount): string[] {
+    const { files, findings, sources, root } = this.#context.project;
+    const configs = root
+      .get("configs")
+      .entries()
+      .flatMap(([, one]) => one.get("file").texts());
+    const covered = this.#targets.filter((one) => one !== mount.target && isWithin(one, mount.target));
+    const ship = (name: string): boolean => {
+      const [source, target] = [posix.join(mount.source, name), posix.join(mount.target, name)];
+      if (covered.some((one) => isWithin(target, one))) return true;
+      const entry = files.inspect(source);
+      if (!entry || entry.bytes > this.#room || !containerPath[0].test(target)) return false;
+      this.#shipped({ ...mount, source, target, entry });
+      return true;
+    };
+    const list = () => files.privateFiles(mount.source, [...sources, ...configs.map(files.locate)]);
+    return attempt(findings, mount.value, () => list().slice(0, PRIVATE_FILES_MAX).filter(ship)) ?? [];
   }
 
   secret(kind: "secrets" | "configs", item: Value): void {
@@ -230,7 +272,7 @@ class StorageWriter {
     const text = variable === undefined ? declared.get("content").scalar()?.text : lookup(variable);
     let bytes: Uint8Array | undefined = text === undefined ? undefined : Buffer.from(text);
     if (file !== undefined) {
-      sources.add(posix.normalize(file));
+      sources.add(posix.normalize(files.locate(file)));
       const missing = () => declared.get("file").miss(`names ${files.label(file)}, which does not exist`);
       const read = () => (files.inspect(file) ? files.read(file, ATTACHED_BYTES_MAX) : missing());
       bytes = attempt(findings, declared, read);
@@ -242,7 +284,7 @@ class StorageWriter {
       isShort ? undefined : item.get(key).text(form);
     const given = setting("target", [/^[^:\p{Cc}]+$/u, "a path without a colon"]) ?? name;
     const target = posix.resolve(kind === "secrets" ? "/run/secrets" : "/", given);
-    const mode = setting("mode", forms.mode)?.replace("o", "") ?? "0444";
+    const mode = (isShort ? undefined : modeOf(item.get("mode"))) ?? "0444";
     const [uid, gid] = [setting("uid", forms.count), setting("gid", forms.count)];
     const path = this.#attached(name, bytes, mode, ...((uid ?? gid) ? [`${uid ?? 0}:${gid ?? 0}`] : []));
     this.#bind(path, { target, isReadOnly: true, options: /[1357]/.test(mode.slice(-3)) ? ["exec"] : [] });
@@ -267,20 +309,17 @@ class StorageWriter {
     const isText = !buffer.includes(0) && Buffer.from(buffer.toString()).equals(buffer);
     const text = buffer.toString(isText ? "utf8" : "base64");
     this.#room -= Buffer.byteLength(text);
-    if (/\b127\.0\.0\.11\b/.test(text))
-      this.#context.service.warn(
-        `mounts ${given}, which names Docker's DNS server 127.0.0.11; Podman's is the one in the container's /etc/resolv.conf`,
-      );
+    if (namesResolver(text)) this.#context.service.warn(`mounts ${given}, which ${resolverAdvice}`);
     const path = unit.attach(`${name}.${isText ? "secret" : "base64"}`, bytes && text);
     unit.run("ExecStartPre", "install_file", path, `${runtime}/${name}`, ...permissions);
     return `${runtime}/${name}`;
   }
 
-  #archived({ source, value }: Mount): string {
-    const { unit } = this.#context;
+  #archived({ source, value }: Mount, placeholders: readonly string[] = []): string {
+    const { project, unit } = this.#context;
     const { archive } = this.storage;
     const name = this.#uniqueName(posix.basename(source));
-    archive.members.push({ name, path: source, at: value.at });
+    archive.members.push({ name, path: project.files.locate(source), at: value.at, placeholders });
     unit.add("X-Flotilla", "Artifact", archive.name);
     unit.run("ExecStartPre", "unpack", `${quadletDirectory}/${archive.name}`, `${runtime}/@files`);
     return `${runtime}/@files/${name}`;

@@ -9,7 +9,7 @@ export type Form = readonly [pattern: RegExp, expected: string];
 export const forms = {
   name: [/^[A-Za-z0-9_][\w.-]{0,62}$/, "a name of at most 63 letters, digits and _ . -"],
   count: [/^\d{1,9}$/, "a whole number"],
-  number: [/^-?\d{1,12}(\.\d+)?$/, "a number"],
+  number: [/^-?(\d{1,12}(\.\d*)?|\.\d+)$/, "a number"],
   size: [/^(-1|\d+(\.\d+)? ?([kmgt]i?)?b?)$/i, "a size such as 512m"],
   word: [/^[^\s"'\\]+$/, "one word without quotes"],
   line: [/^[^\p{Cc}]+$/u, "one line of text"],
@@ -116,7 +116,7 @@ export class Value {
 
   /** A duration such as `1m30s`, in milliseconds. */
   duration(): number | undefined {
-    const text = this.text([/^(0|(\d{1,9}(\.\d+)?(us|ms|s|min|m|h))+)$/, "a duration such as 1m30s"]);
+    const text = this.text([/^(0|(\d{1,9}(\.\d+)?(ns|us|ms|s|min|m|h|d|w))+)$/, "a duration such as 1m30s"]);
     if (text === undefined) return undefined;
     const parts = [...text.matchAll(/([\d.]+)([a-z]+)/g)];
     return Math.ceil(
@@ -150,10 +150,13 @@ export class Value {
 }
 
 const unitMs: Readonly<Record<string, number>> = {
+  ns: 0.000_001,
   us: 0.001,
   ms: 1,
   s: 1_000,
   m: 60_000,
   min: 60_000,
   h: 3_600_000,
+  d: 86_400_000,
+  w: 604_800_000,
 };

@@ -97,6 +97,11 @@ export function parseEnvironment(
     line += whole.split("\n").length;
     if (name === undefined) continue;
     const isComment = plain?.startsWith("#") && /\s/.test(whole.at(-plain.length - 1) ?? "");
+    if (isComment || /^[^#]*\t#/.test(plain ?? ""))
+      findings.warn(
+        place,
+        `${name} is followed by a comment that Compose takes for its value; quote the value that you need`,
+      );
     const template =
       double?.replace(/\\([nrt$"\\])/g, (_, one: string) => escapes[one] ?? one) ??
       (isComment ? "" : plain?.replace(/[ \t]#.*/s, "").trimEnd());

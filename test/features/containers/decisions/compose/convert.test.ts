@@ -118,7 +118,9 @@ test("volumes_from shares anonymous volumes too", () => {
 
 test("missing files are told apart from errors", () => {
   const file = web("build: app", "env_file: a.env", "secrets: [key]", "volumes: ['./a.conf:/a.conf']");
-  const { findings } = convert({ "compose.yaml": `${file}secrets: { key: { file: key } }` });
+  const { findings } = convert({
+    "compose.yaml": `${file.replace("image: nginx", "init: true")}secrets: { key: { file: key } }`,
+  });
   assert.equal(
     findings.map(({ kind, at }) => `${kind} ${at}`),
     [4, 5, 7, 8].map((line) => `missing compose.yaml:${line}`),
@@ -172,7 +174,7 @@ test("what would run differently than it is written is refused or warned of", ()
     [web("networks: [a]"), /^error .*not declared/],
     [web("depends_on: [web]"), /^error .*cycle/],
     [web("depends_on: [db]"), /^error .*does not exist/],
-    [web("ports: ['80-90:80']"), /^error .*same length/],
+    [web("ports: ['80-90:80-81']"), /^error .*same length/],
     [web("x-flotilla: { routes: [a.org] }"), /^error .*needs a port/],
     [web("command: a 'b"), /^error .*quote/],
     [web("init: maybe"), /^error .*true or false/],

@@ -11,6 +11,7 @@ export function convert(
     name: "Shop",
     environment,
     imageVolumes: new Map(Object.entries(imageVolumes)),
+    privateFiles: () => [],
     label: (path) => path,
     read: (path) => Buffer.from(texts[path] ?? ""),
     inspect: (path) => {

@@ -50,11 +50,14 @@ test("an environment variable reaches the container unchanged", () => {
   );
 });
 
-test("a command is split as a shell splits it", () => {
-  assert.equal(splitCommand(`a\\ b "c \\"\\d"'e\\' '' \\\n f`), ["a b", 'c "\\de\\', "", "f"]);
+test("a command is split as Compose splits it", () => {
+  assert.equal(splitCommand(`a\\ b "c \\"\\d"'e\\' '' \\\n f`)?.words, ["a b", 'c "de\\', "", "f"]);
   fc.assert(
     fc.property(fc.array(word), (words) =>
-      assert.equal(splitCommand(words.map((one) => `'${one.replaceAll("'", "'\\''")}'`).join(" ")), words),
+      assert.equal(
+        splitCommand(words.map((one) => `'${one.replaceAll("'", "'\\''")}'`).join(" "))?.words,
+        words,
+      ),
     ),
   );
 });
