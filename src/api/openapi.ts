@@ -80,7 +80,7 @@ const jsonContent = (schema: object) => ({ "application/json": { schema } });
 
 const mediaTypes = { text: "text/plain", "event-stream": "text/event-stream", html: "text/html" } as const;
 
-function success({ answer, message, method }: Route) {
+function success({ answer, message, method, progress }: Route) {
   if (answer === "none")
     return {
       ...(method === "PUT" ? { 201: { description: "Created, or definition replaced" } } : {}),
@@ -90,7 +90,15 @@ function success({ answer, message, method }: Route) {
     typeof answer === "string"
       ? { [mediaTypes[answer]]: { schema: { type: "string" }, ...messageOf(message) } }
       : jsonContent(jsonSchema(answer, "output"));
-  return { 200: { description: "Success", content } };
+  return {
+    200: { description: "Success", content },
+    ...(progress && {
+      202: {
+        description: "Only with `Prefer: respond-async`: in progress; repeat the request with the same key",
+        content: jsonContent(jsonSchema(progress, "output")),
+      },
+    }),
+  };
 }
 
 /** OpenAPI 3.1 cannot describe the messages of a stream, so this is an extension. */

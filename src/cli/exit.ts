@@ -74,3 +74,16 @@ export async function tellOnInterrupt<T>(asked: string, work: Promise<T>): Promi
     });
   }
 }
+
+/** Like `tellOnInterrupt`, but also after a timeout or a lost connection, which do not undo a committed change either. */
+export const tellIfUnfinished = <T>(asked: string, work: Promise<T>): Promise<T> =>
+  tellOnInterrupt(asked, work).catch((error: unknown) => {
+    if (
+      exitCodeOf(error) === exitCodes.failed ||
+      !(error instanceof FlotillaError) ||
+      error.code === "interrupted"
+    )
+      throw error;
+    const { code, message, at, cause } = error;
+    throw new FlotillaError(code, message, { at, cause, hint: `${asked}; see flotillactl cluster status` });
+  });

@@ -55,6 +55,12 @@ export async function openSession(command: Command): Promise<Session> {
   };
 }
 
+/** A session that outlasts the first Ctrl-C. The second one still ends the process. */
+export function uninterruptible(session: Session): Session {
+  const { signal } = new AbortController();
+  return { ...session, signal, client: createClient({ ...session.connection, signal }) };
+}
+
 const onStale = ({ member, ageMs }: Stale) => {
   const age =
     ageMs === null

@@ -30,7 +30,7 @@ type QueryOf<R extends Resource> = QueryValues<
 >;
 
 /** The parts of a request. Those that its route requires must be given. */
-type Request<R extends Resource> = Pick<Call, "heldMs" | "isBinary"> &
+type Request<R extends Resource> = Pick<Call, "heldMs" | "isBinary" | "key" | "prefer"> &
   ([NamesIn<R>] extends [never] ? unknown : { readonly path: Readonly<Record<NamesIn<R>, string>> }) &
   (Record<never, never> extends QueryOf<R>
     ? { readonly query?: QueryOf<R> }
@@ -41,7 +41,7 @@ type Request<R extends Resource> = Pick<Call, "heldMs" | "isBinary"> &
 export type RequestArgument<R extends Resource> =
   Record<never, never> extends Request<R> ? [request?: Request<R>] : [request: Request<R>];
 
-interface AnyRequest extends Pick<Call, "body" | "heldMs" | "isBinary"> {
+interface AnyRequest extends Pick<Call, "body" | "heldMs" | "isBinary" | "key" | "prefer"> {
   readonly path?: Readonly<Record<string, string>>;
   readonly query?: object;
 }

@@ -193,6 +193,10 @@ export interface Call {
   readonly body?: unknown;
   /** How long the server may hold the answer back on purpose. */
   readonly heldMs?: number;
+  /** The idempotency key, if the caller repeats the request itself. */
+  readonly key?: string;
+  /** The Prefer header. */
+  readonly prefer?: "respond-async" | "cancel";
   /** Gets the body in pieces, which are then not collected. */
   readonly onChunk?: (chunk: string) => void;
   /** The pieces are not text: each character stands for one byte. */
@@ -267,7 +271,7 @@ export function createSender(options: ClientOptions) {
   }
 
   async function send(call: Call): Promise<string> {
-    const key = call.method === "GET" ? undefined : crypto.randomUUID();
+    const key = call.method === "GET" ? undefined : (call.key ?? crypto.randomUUID());
     const giveUpAtMs = options.clock.now() + retryForMs;
     let delayMs = firstRetryDelayMs;
     let answered: unknown;
@@ -338,7 +342,7 @@ export function isPassing(error: unknown, wasReached: boolean): boolean {
 
 function open(
   endpoint: Endpoint,
-  { method, path, body }: Call,
+  { method, path, body, prefer }: Call,
   key: string | undefined,
   options: ClientOptions,
 ) {
@@ -347,6 +351,7 @@ function open(
       ? {}
       : { "content-type": `application/${Buffer.isBuffer(body) ? "octet-stream" : "json"}` }),
     ...(key === undefined ? {} : { "idempotency-key": key }),
+    ...(prefer === undefined ? {} : { prefer }),
     ...(options.token === undefined ? {} : { authorization: `Bearer ${options.token}` }),
   };
   return openRequest(endpoint, { method, path, headers }, options);

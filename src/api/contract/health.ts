@@ -134,6 +134,14 @@ export function* dataProblems(
       unit,
       detail: backup.problem,
     });
+  if (view.slowSnapshots && !isStopped) {
+    const { durationMs, pauseMs, remedy } = view.slowSnapshots;
+    const pause = pauseMs >= 100 ? ` and pause it for ${(pauseMs / 1000).toFixed(1)} s` : "";
+    yield problem("backup-slow", `has slow snapshots, which take ${Math.ceil(durationMs / 1000)} s${pause}`, {
+      unit,
+      detail: remedy,
+    });
+  }
   if (view.archive) yield* archiveProblems(unit, view.archive, isStopped);
   if (undone)
     yield problem("unit-rolled-back", "was rolled back", {
@@ -170,9 +178,14 @@ export function describeReason({ machine, machineName, constraint, message }: Re
 /** Each of a hundred machines can have its own reason. */
 const REASONS_MAX = 5;
 
+/** The reason that names the command with which an operator can end the wait. */
+export const dataReason = (reasons: readonly Reason[]): Reason | undefined =>
+  reasons.find(({ constraint }) => constraint === "MaxDataLoss=");
+
 function describeReasons(reasons: readonly Reason[]): string {
-  const more = reasons.length > REASONS_MAX ? [`and ${reasons.length - REASONS_MAX} more`] : [];
-  return [...reasons.slice(0, REASONS_MAX).map(describeReason), ...more].join("; ");
+  const shown = [...new Set([...reasons.slice(0, REASONS_MAX), dataReason(reasons) ?? []].flat())];
+  const more = reasons.length > shown.length ? [`and ${reasons.length - shown.length} more`] : [];
+  return [...shown.map(describeReason), ...more].join("; ");
 }
 
 /** The cluster as the API shows it. Members, flotillactl and the web UI all have this view, so they reach the same verdict. */
@@ -213,6 +226,7 @@ export function findProblems(cluster: ClusterView, nowMs: number = Date.now()): 
     ...machines.flatMap((machine) => poolProblem(machine) ?? []),
     ...replicationProblems(cluster.units),
     ...unitProblems(cluster),
+    ...cluster.units.flatMap((unit) => moveNotice(unit) ?? []),
     ...cluster.units.flatMap((unit) => portProblem(unit) ?? []),
     ...cluster.units.flatMap((unit) => [...proxyProblems(unit, nowMs)]),
     ...volumes.flatMap((volume) => volumeProblem(volume) ?? []),
@@ -367,6 +381,12 @@ function* unitProblems({ units, machines }: ClusterView): Generator<Problem> {
       backedUp.has(unit.name) || backedUp.has(unit.replicaOf ?? ""),
     );
   }
+}
+
+function moveNotice({ name, partOf, pending }: UnitView): Problem | undefined {
+  const [, target, detail] = /^move to (.+?): (.+)/.exec(pending ?? "") ?? [];
+  if (target === undefined || partOf !== undefined) return undefined;
+  return problem("unit-moving", `is moving to ${target}`, { unit: name, detail });
 }
 
 /** Of two units that collide, the first in alphabetical order has the problem. */

@@ -127,6 +127,7 @@ export const machineView = machineRef.extend({
     .strictObject({
       left: z.int().describe("the number of units still placed on the machine"),
       moving: z.string().nullable().describe("the unit whose group is being moved away"),
+      step: z.string().optional().describe("the present step in the preparation of that move"),
       stuck: z
         .array(z.strictObject({ unit: z.string(), reason: z.string() }))
         .describe("units that cannot move yet, and why"),

@@ -48,6 +48,8 @@ export const problemKinds = {
   "backup-invalid": "critical",
   "volume-failed": "warning",
   "volume-degraded": "warning",
+  "backup-slow": "info",
+  "unit-moving": "info",
 } as const satisfies Record<string, Severity>;
 export type ProblemKind = keyof typeof problemKinds;
 

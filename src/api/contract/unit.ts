@@ -76,6 +76,10 @@ export const moveRequest = z.strictObject({
     .describe("the target machine's ID; if omitted, the cluster chooses another machine"),
   acceptDataLoss,
 });
+export const moveProgress = z.strictObject({
+  step: z.string().describe("the present step of the preparation"),
+});
+export type MoveProgress = Of<typeof moveProgress>;
 export const statusRequest = z.strictObject({ name: unitName });
 
 /** Query of `GET /v1/units`; `after` and `wait` make it a long poll. */
@@ -209,6 +213,14 @@ export const unitView = z.strictObject({
     .string()
     .nullable()
     .describe("the step that the unit is waiting for, such as `failover from m2: lease expires in 3.2 s`"),
+  slowSnapshots: z
+    .strictObject({
+      durationMs: z.number(),
+      pauseMs: z.number().describe("how long the service is paused"),
+      remedy: z.string(),
+    })
+    .optional()
+    .describe("the usual cost of a snapshot of the unit's data; absent unless it is high"),
   trial: z
     .literal(true)
     .optional()

@@ -7,6 +7,7 @@ import {
   journalQuery,
   maxWaitSeconds,
   moveAnswer,
+  moveProgress,
   moveRequest,
   restartRequest,
   revisionAnswer,
@@ -18,7 +19,7 @@ import {
   unitsAnswer,
   unitsQuery,
 } from "../contract/unit.ts";
-import { jsonText, route, textStream } from "../server/route.ts";
+import { json, jsonText, route, textStream } from "../server/route.ts";
 import { directoriesLeft, leftBehindField } from "../views/machine.ts";
 import { unitsText, withPublicText, withText, writeUnits } from "../views/unit-cache.ts";
 import { confirmed, inTurns, machineRefOf, revisionAfter, revisionOf } from "./leading.ts";
@@ -68,6 +69,9 @@ export const withFileWarnings = (
       .map(({ name, ...rest }) => (name === unit.name ? rest : { dropIn: name, ...rest }));
     return { ...unit, warnings: [...unit.warnings, ...more] };
   });
+
+/** How long a move is awaited before its progress is reported, in milliseconds. */
+const PROGRESS_MS = 1_000;
 
 export const unitRoutes = [
   route("GET /v1/units", "read", {
@@ -132,8 +136,17 @@ export const unitRoutes = [
     summary: "Move a unit and its whole group to another machine",
     body: moveRequest,
     answer: moveAnswer,
-    handle: async ({ leading, body: { name, machine, acceptDataLoss }, key }) => {
-      const { to, units } = await leading.requests.move(name, machine, key, acceptDataLoss);
+    progress: moveProgress,
+    handle: async ({ leading, body: { name, machine, acceptDataLoss = false }, key, signal, request }) => {
+      const { requests, leader } = leading;
+      const { prefer } = request.headers;
+      const attempt = { signal, waitMs: prefer === "respond-async" ? PROGRESS_MS : undefined };
+      const moved = await (prefer === "cancel"
+        ? requests.cancelMove(key)
+        : requests.attemptMove({ unit: name, to: machine, acceptsDataLoss: acceptDataLoss }, key, attempt));
+      if (!moved)
+        return json(202, { step: leader.plannedMoves.stepOf(name) ?? "preparing the target machine" });
+      const { to, units } = moved;
       // A repeated request is answered after the units have left, so the source comes from the history.
       const left = units.flatMap((unit) => {
         const from = leading.leader.view.state.stays.get(unit)?.findLast((entry) => entry.machine !== to);

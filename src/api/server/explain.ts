@@ -34,6 +34,7 @@ const statuses: Readonly<Record<string, number>> = {
   "reboots-under-way": 409,
   "reboot-turn-taken": 409,
   "units-moving": 409,
+  "request-cancelled": 409,
   "rollout-under-way": 409,
   "route-taken": 409,
   "too-many-routes": 409,

@@ -136,6 +136,8 @@ interface Described {
   readonly isKeyless?: true;
   /** The schema of a successful answer, or a word for an answer that is not JSON. */
   readonly answer: z.ZodType | "text" | "event-stream" | "html" | "none";
+  /** The schema of the answer 202, which a client gets only if it sends `Prefer: respond-async`. */
+  readonly progress?: z.ZodType;
   /** The schema of the data in each message of an event stream. */
   readonly message?: z.ZodType;
 }

@@ -62,6 +62,8 @@ const BODY_BYTES_MAX = 32 * 1024 * 1024;
 const RECHECK_MS = 10_000;
 /** How long a request waits for a leader before it is refused, in milliseconds. */
 const LEADER_WAIT_MS = 3_000;
+/** The idle time before TCP probes the client of a change, in milliseconds. Node gives up after ten probes, one per second. */
+const KEEPALIVE_MS = 5_000;
 
 /** What the API needs of the member that it runs in. */
 export interface Front {
@@ -90,6 +92,12 @@ export interface Front {
 
 const errorReply: Dialect["reply"] = ({ status, error, headers }) => json(status, { error }, headers);
 
+function replyToError(front: Front, error: unknown, dialect: Dialect | undefined): Reply {
+  if (!(error instanceof FlotillaError) && !(error instanceof z.ZodError))
+    front.log("error", `API: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
+  return (dialect?.reply ?? errorReply)(explain(error, front.changes().machines));
+}
+
 /** Answers HTTP requests. A member that does not lead forwards them to the leader. */
 export function createRequestHandler(
   front: Front,
@@ -102,7 +110,7 @@ export function createRequestHandler(
   const openRequests = monitorAccess();
   /** The route under which an answer is counted: there are few routes, whatever clients send. */
   const counted = new WeakMap<ServerResponse, Route>();
-  /** Undefined: the leader has answered. */
+  /** Undefined: the leader has answered, or the client has disconnected. */
   const answer = async (
     request: IncomingMessage,
     response: ServerResponse,
@@ -119,12 +127,14 @@ export function createRequestHandler(
     // Read the body before forwarding, so that the request can be sent again to the next leader, which knows it by its key.
     const raw = await readBody(request, route.method === "GET" ? 0 : BODY_BYTES_MAX);
     if (route.isKeyless) request.headers["idempotency-key"] ??= crypto.randomUUID();
+    if (route.method !== "GET" && !(await isStillConnected(request))) return undefined;
     let leading = front.leading();
     if (route.isLocal !== true && !leading) {
       if (await front.forward(request, raw, response, forwardedRoleOf(caller))) return undefined;
       // The client has disconnected. If the request were sent again, nothing would cancel it.
       if (response.destroyed) return undefined;
       await front.untilLeader(LEADER_WAIT_MS);
+      if (response.destroyed) return undefined;
       leading = front.leading();
       if (!leading && (await front.forward(request, raw, response, forwardedRoleOf(caller))))
         return undefined;
@@ -159,13 +169,10 @@ export function createRequestHandler(
         },
       });
     };
-    const result = given.key === "" ? await run("") : await keys.use(given, front.changes().answers, run);
+    const change = (key: string): Promise<unknown> =>
+      leading ? leading.leader.clients.serve(key, goneSignal(response), () => run(key)) : run(key);
+    const result = given.key === "" ? await run("") : await keys.use(given, front.changes().answers, change);
     return result instanceof Reply ? result : json(200, result);
-  };
-  const fail = (error: unknown, dialect: Dialect | undefined): Reply => {
-    if (!(error instanceof FlotillaError) && !(error instanceof z.ZodError))
-      front.log("error", `API: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
-    return (dialect?.reply ?? errorReply)(explain(error, front.changes().machines));
   };
   const serve = async (
     request: IncomingMessage,
@@ -184,7 +191,7 @@ export function createRequestHandler(
       const reply = await answer(request, response, entrance);
       if (reply) await sendReply(response, reply);
     } catch (error) {
-      const reply = fail(error, dialect);
+      const reply = replyToError(front, error, dialect);
       if (response.headersSent) response.destroy();
       else await sendReply(response, reply);
     }
@@ -273,6 +280,14 @@ function goneSignal(response: ServerResponse): AbortSignal {
     if (!response.writableFinished) over.abort();
   });
   return over.signal;
+}
+
+/** Whether the client of a change is still there. From now on, its connection also closes if its host stops responding. */
+async function isStillConnected({ socket }: IncomingMessage): Promise<boolean> {
+  socket.setKeepAlive(true, KEEPALIVE_MS);
+  // After a stall of this member, the end of an abandoned connection is read one turn of the event loop after its request.
+  for (let turn = 0; turn < 2; turn++) await new Promise(setImmediate);
+  return !socket.readableEnded && !socket.destroyed;
 }
 
 function keyOf({ method }: Route, { headers }: IncomingMessage): string {

@@ -17,6 +17,7 @@ import { matchGlob } from "../../core/unit/glob.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { isPart, ownedBy, type Unit } from "../../core/unit/unit.ts";
 import { describeStage } from "../../features/datasets/controller/moves.ts";
+import { remedyFor } from "../../features/datasets/controller/snapshot-costs.ts";
 import { dataLossOf, isAcceptableLoss } from "../../features/datasets/decisions/data-loss.ts";
 import { derivedFault } from "../../features/datasets/decisions/layout.ts";
 import { archivedBy, derivedNames, isDerived } from "../../features/datasets/options/data.ts";
@@ -190,6 +191,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
   const agreed = agreedUnit(leader.view, name);
   const { isGlobal } = agreed;
   const outlooks = [leader.failures, leader.remedies].map((recovery) => recovery.outlook(name));
+  const cost = leader.snapshotCosts.ifHigh(name);
   // In Node 20 a spread with more keys after it took half the time of a listing (measured).
   return Object.assign(agreed, traitsOf(leader.view, name), {
     current: isGlobal ? null : currentState(leader, name),
@@ -200,6 +202,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
     pending: pendingFor(leader, name, outlooks),
     replication: replicationOf(leader, name),
     proxy: proxyOf(leader, name),
+    slowSnapshots: cost && { ...cost, remedy: remedyFor(leader, name) },
     trial: record?.trial ? (true as const) : undefined,
     undone: record?.undone,
   });
@@ -365,7 +368,7 @@ function pendingFor(leader: Leader, name: string, outlooks: readonly Outlook[]):
   const placement = view.state.placements.get(name);
   const destination = movingTo(view, name);
   if (destination !== undefined)
-    return `move to ${describeMachine(view.state, destination)}: ${describeStage(view, name)}`;
+    return `move to ${describeMachine(view.state, destination)}: ${describeStage(leader, name)}`;
   const inspection = placer.refusals(name).find(({ constraint }) => constraint === storageConstraint);
   if (inspection) return inspection.message;
   const home = placement && controllers.get(placement.machine);
@@ -389,5 +392,15 @@ function pendingFor(leader: Leader, name: string, outlooks: readonly Outlook[]):
   if (retry !== undefined) return retry;
   if (home.phase !== "ready") return `connection to ${where}`;
   const verification = view.state.units.get(name)?.trial ? "verification of the new revision" : null;
-  return pendingOfInstance(leader, name) ?? verification;
+  return pendingOfInstance(leader, name) ?? verification ?? pendingPreparation(leader, placement);
+}
+
+/** Only active units show it, because clients take the result of any other unit for provisional while something is pending. */
+function pendingPreparation(
+  { view, plannedMoves, controllers }: Leader,
+  { unit, machine }: Placement,
+): string | null {
+  const [to, step] = [view.preparing.get(unit), plannedMoves.stepOf(unit)];
+  if (!to || !step || controllers.get(machine)?.units?.of(unit).active !== "active") return null;
+  return `move to ${describeMachine(view.state, to)}: ${step}`;
 }

@@ -34,7 +34,7 @@ export function timeoutMsOf({ timeout, blockAttempts }: Omit<WaitOptions, "block
 }
 
 /** With an explicit time limit the command also waits for a machine that can take the unit. */
-export function isPatient({ timeout, blockAttempts }: WaitOptions): boolean {
+export function isPatient({ timeout, blockAttempts }: Omit<WaitOptions, "block">): boolean {
   return timeout !== undefined || blockAttempts !== undefined;
 }
 

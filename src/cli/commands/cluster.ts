@@ -3,6 +3,7 @@ import type { Client } from "../../api/client/client.ts";
 import {
   type ClusterView,
   countReplicas,
+  dataReason,
   findProblems,
   isHealthy,
   isLaunched,
@@ -125,7 +126,10 @@ function asInLists({ kind, unit, machine }: Problem, { machines, units }: Cluste
   if (kind.startsWith("machine-"))
     return machineNotes(machines.filter(({ id }) => id === machine?.id))[0]?.replace("Warning: ", "");
   const { reasons = [], observed = [] } = units.find(({ name }) => name === unit) ?? {};
-  if (kind === "unit-unplaced" && reasons[0]) return `${unit} waits: ${describeReason(reasons[0])}`;
+  if (kind === "unit-unplaced" && reasons[0]) {
+    const data = dataReason(reasons);
+    return `${unit} waits: ${describeReason(reasons[0])}${data && data !== reasons[0] ? `; ${data.message}` : ""}`;
+  }
   const failedOn = observed.filter(({ active }) => active === "failed").map((on) => callMachine(on.machine));
   if ((kind !== "unit-failed" && kind !== "backup-failed") || failedOn.length === 0) return undefined;
   return `${unit} has failed on ${failedOn.join(", ")}: flotillactl journal ${unit}`;

@@ -1,19 +1,21 @@
 import type { Command } from "commander";
+import type { BodyOf } from "../../api/client/client.ts";
 import type { LeftBehind } from "../../api/contract/common.ts";
-import type { MoveAnswer, UnitView } from "../../api/contract/unit.ts";
+import type { MoveAnswer, MoveProgress, UnitView } from "../../api/contract/unit.ts";
 import { failureOfMove, whyTakenBack } from "../../core/cluster/placement-history.ts";
 import { FlotillaError } from "../../util/error.ts";
 import {
   addWaitOptions,
   type DataLossOptions,
   dataLossOption,
+  isPatient,
   timeoutMsOf,
   type WaitOptions,
 } from "../arguments/change-options.ts";
-import { tellOnInterrupt } from "../exit.ts";
+import { tellIfUnfinished, tellOnInterrupt } from "../exit.ts";
 import { askForMachine, callMachine } from "../machines/names.ts";
-import { print, printJson, showProgress, tell } from "../output/terminal.ts";
-import { openSession, type Session } from "../session.ts";
+import { logProgress, print, printJson, showProgress, tell } from "../output/terminal.ts";
+import { openSession, type Session, uninterruptible } from "../session.ts";
 import { journalTailOf } from "../units/failures.ts";
 import { knownUnits, selectUnit } from "../units/selection.ts";
 import { expectGoal } from "../units/wait.ts";
@@ -32,15 +34,12 @@ async function move(
   const { client } = session;
   const { name } = await selectUnit(client, argument);
   const target = machine === undefined ? undefined : await askForMachine(client, machine);
-  const request = client.call("POST /v1/move", {
-    body: { name, machine: target?.id, acceptDataLoss: options.acceptDataLoss },
-  });
-  showProgress(`preparing the target machine for ${name}`);
-  const answer = await tellOnInterrupt(`the move of ${name} may already have been requested`, request);
+  const body = { name, machine: target?.id, acceptDataLoss: options.acceptDataLoss };
+  const answer = await requestMove(session, body, options);
   const { units, leftBehind } = answer;
   tellLeftBehind(leftBehind);
   if (options.block && units.length > 0)
-    await tellOnInterrupt(
+    await tellIfUnfinished(
       `the move of ${name} continues in the background`,
       arrive(session, answer, timeoutMsOf(options)),
     );
@@ -49,6 +48,49 @@ async function move(
   if (units.length === 0) print(`Unit ${name} is already on ${where}`);
   for (const unit of units)
     print(options.block ? `Unit ${unit} moved to ${where}` : `Triggered unit ${unit} move to ${where}`);
+}
+
+/** A short --timeout leaves the preparation as much time as any other request has, in milliseconds. */
+const PREPARATION_MS_MIN = 30_000;
+
+/** Shows the preparation of a move until it is committed. After Ctrl-C or an explicit timeout, cancels the move. */
+export async function requestMove(
+  session: Session,
+  body: BodyOf<"POST /v1/move">,
+  options: Omit<WaitOptions, "block">,
+): Promise<MoveAnswer> {
+  const { client, clock, signal } = session;
+  const request = { body, key: crypto.randomUUID() };
+  const subject = `the move of ${body.name}`;
+  const limitMs = isPatient(options)
+    ? Math.max(PREPARATION_MS_MIN, timeoutMsOf(options))
+    : Number.POSITIVE_INFINITY;
+  const deadlineMs = clock.now() + limitMs;
+  const poll = (): Promise<MoveAnswer | MoveProgress> =>
+    client.call("POST /v1/move", { ...request, prefer: "respond-async", heldMs: 1_000 });
+  logProgress();
+  showProgress(`preparing the target machine for ${body.name}`);
+  // Only a leader that has reported progress is known to understand a cancellation.
+  let answer = await tellOnInterrupt(`${subject} may already have been requested`, poll());
+  try {
+    while ("step" in answer && clock.now() < deadlineMs) {
+      showProgress(`moving ${body.name}: ${answer.step}`);
+      answer = await poll();
+    }
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  }
+  if (!("step" in answer)) return answer;
+  try {
+    return await uninterruptible(session).client.call("POST /v1/move", { ...request, prefer: "cancel" });
+  } catch (error) {
+    if (!(error instanceof FlotillaError) || error.code !== "request-cancelled") throw error;
+    const outcome = `${subject} was cancelled, and nothing was stopped`;
+    if (signal.aborted) throw new FlotillaError("interrupted", `interrupted: ${outcome}`);
+    throw new FlotillaError("timed-out", `timed out after ${limitMs / 1000} s (${answer.step}); ${outcome}`, {
+      hint: "repeat the command without --timeout",
+    });
+  }
 }
 
 /** Waits until every unit has its desired state. Throws if one of them ends up on another machine. */

@@ -90,8 +90,27 @@ export function debug(line: string): void {
 /** The progress that is shown now, and since when. */
 let shown: { readonly text: string; readonly sinceMs: number; readonly ticking: NodeJS.Timeout } | undefined;
 
-/** Shows a line of progress with its age, only on a terminal. The next call replaces it; undefined removes it. */
+const LOG_TICK_MS = 5_000;
+const LOG_REPEAT_MS = 30_000;
+let progress: string | undefined;
+let logging: NodeJS.Timeout | undefined;
+
+/** From now on, prints progress as occasional lines if there is no terminal. A command that ends soon prints none. */
+export function logProgress(): void {
+  if (process.stderr.isTTY || logging) return;
+  const beganMs = performance.now();
+  let last = { text: "", atMs: 0 };
+  logging = setInterval(() => {
+    const atMs = performance.now() - beganMs;
+    if (progress === undefined || (progress === last.text && atMs - last.atMs < LOG_REPEAT_MS)) return;
+    last = { text: progress, atMs };
+    write(process.stderr, `${progress} (${Math.round(atMs / 1_000)} s)\n`);
+  }, LOG_TICK_MS).unref();
+}
+
+/** Shows a line of progress with its age on a terminal. The next call replaces it; undefined removes it. */
 export function showProgress(text: string | undefined): void {
+  progress = text;
   // Do not erase other output that does not end in a newline yet.
   if (!process.stderr.isTTY || text === shown?.text) return;
   clearInterval(shown?.ticking);

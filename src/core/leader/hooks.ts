@@ -1,7 +1,6 @@
 import type { Changes } from "../cluster/command.ts";
 import type { Leader } from "./leader.ts";
-import type { AllowedLoss, MoveConsent, MovingUnits } from "./planned-moves.ts";
-import type { Waiting } from "./watchers.ts";
+import type { AllowedLoss, MoveConsent, MovingUnits, Preparation } from "./planned-moves.ts";
 
 /** What a feature adds to the work of a leader. */
 export interface ControllerHooks {
@@ -21,7 +20,7 @@ export interface ControllerHooks {
     leader: Leader,
     moving: MovingUnits,
     allowed: AllowedLoss,
-    waiting: Waiting,
+    preparation: Preparation,
   ): Promise<MoveConsent>;
   /** Whether a change of this unit can give it a failover target, which is then prepared at once. */
   electsFailoverTarget?(unit: string): boolean;

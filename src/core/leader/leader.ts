@@ -3,6 +3,7 @@ import { hooksOf } from "../feature.ts";
 import { createView } from "../schedule/view.ts";
 import { parseUnit } from "../unit/unit.ts";
 import { createBacklog } from "./backlog.ts";
+import { type Clients, createClients, requestCancelled } from "./clients.ts";
 import { createContext, type LeaderContext, type LeaderOptions } from "./context.ts";
 import { takeoverInMs } from "./decisions/machine-loss.ts";
 import { decideCapacity } from "./decisions/reports.ts";
@@ -34,6 +35,7 @@ export interface Leader
     Pick<LeaderOptions, "consensus" | "replica" | "operate"> {
   /** Runs requests one at a time, so that each check holds until its command is applied. */
   readonly inTurn: ReturnType<typeof limitConcurrency>;
+  readonly clients: Clients;
   readonly watchers: Watchers;
   readonly startOrder: StartOrder;
   readonly renewals: Renewals;
@@ -188,9 +190,16 @@ function createLeader(
     (...step) => firstOf((feature) => feature.awaitedDelivery?.(leader, ...step)),
   );
   const handover = (): Handover => createHandover(leader, consensus, leader.renewals);
+  const context = createContext(options, { view, controllers, order: startOrder, observed });
+  const clients = createClients();
   const leader = {
-    ...createContext(options, { view, controllers, order: startOrder, observed }),
-    ...{ consensus, replica, operate, startOrder, end },
+    ...context,
+    ...{ consensus, replica, operate, startOrder, clients, end },
+    // Further commands of a request have keys of their own, so a change that has begun is completed.
+    propose: (command, key) =>
+      key !== undefined && clients.hasLeft(key) && !view.state.answers.has(key)
+        ? Promise.reject(requestCancelled())
+        : context.propose(command, key),
     watchers: createWatchers(epoch),
     inTurn: limitConcurrency(1),
     signOfLife: async (machine) =>

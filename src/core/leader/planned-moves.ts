@@ -3,6 +3,7 @@ import type { Command, CommandOf } from "../cluster/command.ts";
 import { whyBack } from "../cluster/placement-history.ts";
 import type { MachineRecord } from "../cluster/state.ts";
 import { hooksOf } from "../feature.ts";
+import { leadershipLost } from "../raft/proposals.ts";
 import { isRunning } from "../reconcile/plan.ts";
 import { wantedOn } from "../reconcile/wanted.ts";
 import { heldBy, type Move, planMove } from "../schedule/move.ts";
@@ -23,7 +24,7 @@ import { statusOn } from "./decisions/status.ts";
 import type { Leader } from "./leader.ts";
 import { proposeUntilTaken } from "./propose.ts";
 import { agreeOn, createQueue, type Part } from "./queue.ts";
-import { awaitChange } from "./watchers.ts";
+import { awaitChange, type Waiting } from "./watchers.ts";
 
 // A planned move of a group passes through these states:
 //
@@ -44,7 +45,14 @@ export type AllowedLoss = "none" | "failover" | "any";
 /** Further fields of the move command, by which features record what the move may lose. */
 export type MoveConsent = Omit<CommandOf<"move">, "kind" | "to" | "from" | "reason">;
 
+/** Its signal is aborted when the move is cancelled. */
+export interface Preparation extends Waiting {
+  /** Shows the present step to users. */
+  report(step: string): void;
+}
+
 export interface MovingUnits {
+  readonly to: string;
   readonly units: readonly string[];
   /** Those of them that run before the move. */
   readonly running: readonly string[];
@@ -64,7 +72,9 @@ export interface PlannedMoves {
   /** Plans a move, as planMove does. Throws "move-under-way" if the group is being moved already. */
   plan(unit: string, to: string | undefined): Move;
   /** Sends the files to the target; rejects with "move-refused" if that fails, or with "data-loss". Nothing is stopped. */
-  prepare(move: Move, allowed: AllowedLoss): Promise<Prepared>;
+  prepare(move: Move, allowed: AllowedLoss, cancelled?: AbortSignal): Promise<Prepared>;
+  /** The present step in the preparation of a unit's move; undefined while the target only receives the files. */
+  stepOf(unit: string): string | undefined;
   /** Removes the prepared files from the target. */
   abandon(move: Move): void;
   /** Verifies a committed move, and reverts it if the units do not become ready. */
@@ -93,17 +103,25 @@ export function createPlannedMoves(context: Leader): PlannedMoves {
   const pushFiles = createBacklog(clock, (units) => {
     for (const unit of units) controllers.get(view.preparing.get(unit) ?? "")?.settle(unit);
   });
-  const prepare = async (move: Move, allowed: AllowedLoss): Promise<Prepared> => {
+  const steps = new Map<string, string>();
+  const prepare = async (move: Move, allowed: AllowedLoss, cancelled?: AbortSignal): Promise<Prepared> => {
     const { to, units, from } = move;
+    const signal = cancelled ? AbortSignal.any([over.signal, cancelled]) : over.signal;
+    const report = (step: string): void => {
+      for (const unit of units) steps.set(unit, step);
+      watchers.touch(units);
+    };
+    const preparation: Preparation = { clock, watchers, signal, report };
     for (const unit of units) view.preparing.set(unit, to);
     pushFiles(units);
-    const outcome = await awaitChange(waiting, units, PREPARE_MS_MAX, () => {
+    const outcome = await awaitChange(preparation, units, PREPARE_MS_MAX, () => {
       // This runs after each change of a unit, so the cheap test comes first.
       const arePresent = units.every((unit) => controllers.get(to)?.units?.has(unit));
       if (arePresent && units.every((unit) => isPrepared(unit, to))) return "prepared";
       const unit = units.find((name) => controllers.get(to)?.unitProblem(name) !== undefined);
       return unit && `${unit}: ${controllers.get(to)?.unitProblem(unit)?.replace(`${unit}: `, "")}`;
     });
+    signal.throwIfAborted();
     const held = from.flatMap(({ machine, units }) => units.map(({ unit }) => ({ unit, machine })));
     const running = held.filter(({ unit, machine }) => isRunning({ active: seenOn(machine, unit)?.active }));
     if (outcome === "prepared") {
@@ -114,34 +132,25 @@ export function createPlannedMoves(context: Leader): PlannedMoves {
       const consent: MoveConsent = {};
       for (const { prepareMove } of hooksOf("controller"))
         if (prepareMove)
-          Object.assign(consent, await prepareMove(context, { units, running: names }, allowed, waiting));
+          Object.assign(
+            consent,
+            await prepareMove(context, { to, units, running: names }, allowed, preparation),
+          );
+      signal.throwIfAborted();
+      // The target may have been drained or filled during a long step.
+      const reported = held.find(({ unit }) => steps.has(unit));
+      if (reported) planMove(view, reported.unit, to, whyUnavailable);
       return { move, running: names, unhealthy, consent };
     }
     const where = view.state.machines.get(to)?.address ?? to;
     const why = outcome ?? `the unit files were not installed within ${PREPARE_MS_MAX / 1000} s`;
     throw new FlotillaError("move-refused", `cannot move to ${where}; nothing was stopped: ${why}`);
   };
-  const abandon = ({ to, units }: Move): void => {
-    for (const unit of units) if (view.preparing.delete(unit)) controllers.get(to)?.settle(unit);
-  };
-
-  const follow = async (prepared: Prepared): Promise<void> => {
-    const { move, running, unhealthy } = prepared;
-    const { to, units } = move;
-    const statusOf = (unit: string) =>
-      statusOn(context.situation(), unit, to, unhealthy.includes(unit) ? undefined : context);
-    const progress = () => progressOf(view, statusOf, { to, units, running });
-    for (const unit of units) view.arriving.set(unit, to);
-    let now = progress();
-    for (let next: MoveProgress | undefined = now; next !== undefined; ) {
-      now = next;
-      const holdMs: number = now === "elsewhere" ? 0 : holdsMs[now];
-      next = await awaitChange(waiting, units, holdMs, () => (progress() === now ? undefined : progress()));
-    }
-    if (now === "failed" && !over.signal.aborted)
-      await revertMove(context, prepared, failureIn(statusOf, running));
-    for (const unit of units) view.arriving.delete(unit);
-    watchers.touch(units);
+  /** Returns the units that were being prepared. */
+  const endPreparation = ({ units }: Move): string[] => {
+    const reported = units.filter((unit) => steps.delete(unit));
+    if (reported.length > 0) watchers.touch(reported);
+    return units.filter((unit) => view.preparing.delete(unit));
   };
 
   return {
@@ -150,21 +159,43 @@ export function createPlannedMoves(context: Leader): PlannedMoves {
       const busy = move.units.find((name) => movingTo(view, name) !== undefined || view.preparing.has(name));
       if (busy === undefined) return move;
       throw new FlotillaError("move-under-way", `${busy} is already being moved`, {
-        hint: "run flotillactl list-units to see the target machine",
+        hint: "run flotillactl cluster status to see the progress",
       });
     },
     prepare,
-    abandon,
+    stepOf: (unit) => steps.get(unit),
+    abandon: (move) => {
+      for (const unit of endPreparation(move)) controllers.get(move.to)?.settle(unit);
+    },
     follow: (prepared) => {
-      const { units, to } = prepared.move;
-      for (const unit of units) view.preparing.delete(unit);
-      follow(prepared).catch((error) => log("warning", describeError(error), { machine: to }));
+      endPreparation(prepared.move);
+      verifyMove(context, prepared, waiting).catch((error) =>
+        log("warning", describeError(error), { machine: prepared.move.to }),
+      );
     },
-    leave: ({ move }) => {
-      for (const unit of move.units) view.preparing.delete(unit);
-    },
-    end: () => over.abort(),
+    leave: ({ move }) => void endPreparation(move),
+    end: () => over.abort(leadershipLost()),
   };
+}
+
+async function verifyMove(context: Leader, prepared: Prepared, waiting: Waiting): Promise<void> {
+  const { view, watchers } = context;
+  const { move, running, unhealthy } = prepared;
+  const { to, units } = move;
+  const statusOf = (unit: string) =>
+    statusOn(context.situation(), unit, to, unhealthy.includes(unit) ? undefined : context);
+  const progress = () => progressOf(view, statusOf, { to, units, running });
+  for (const unit of units) view.arriving.set(unit, to);
+  let now = progress();
+  for (let next: MoveProgress | undefined = now; next !== undefined; ) {
+    now = next;
+    const holdMs: number = now === "elsewhere" ? 0 : holdsMs[now];
+    next = await awaitChange(waiting, units, holdMs, () => (progress() === now ? undefined : progress()));
+  }
+  if (now === "failed" && !waiting.signal.aborted)
+    await revertMove(context, prepared, failureIn(statusOf, running));
+  for (const unit of units) view.arriving.delete(unit);
+  watchers.touch(units);
 }
 
 /** The result of a committed move. */
@@ -183,6 +214,7 @@ export async function moveGroup(
     reason,
     isJudged = true,
     acceptsDataLoss = false,
+    signal,
   }: {
     readonly unit: string;
     readonly to: string | undefined;
@@ -190,6 +222,8 @@ export async function moveGroup(
     /** Whether the move is verified, and reverted if it fails. False for a failover. */
     readonly isJudged?: boolean;
     readonly acceptsDataLoss?: boolean;
+    /** Cancels the preparation. */
+    readonly signal?: AbortSignal;
   },
   agree: (command: CommandOf<"move">) => Promise<unknown>,
 ): Promise<Moved> {
@@ -197,7 +231,7 @@ export async function moveGroup(
   if (move.from.length === 0) return { to: move.to, units: [] };
   const allowed: AllowedLoss = acceptsDataLoss ? "any" : isJudged ? "none" : "failover";
   try {
-    const prepared = await plannedMoves.prepare(move, allowed);
+    const prepared = await plannedMoves.prepare(move, allowed, signal);
     const moved = await agree({ kind: "move", to: move.to, from: move.from, reason, ...prepared.consent });
     if (isJudged) plannedMoves.follow(prepared);
     else plannedMoves.leave(prepared);

@@ -135,3 +135,13 @@ export async function awaitChange<T>(
     cancel();
   }
 }
+
+/** Settles as `work` does, or rejects with the reason of `signal`. The work itself continues. */
+export function unlessAborted<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(signal.reason);
+    if (signal.aborted) abort();
+    signal.addEventListener("abort", abort);
+    work.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
+  });
+}

@@ -1,4 +1,3 @@
-import type { RequestCommand } from "../../core/cluster/command.ts";
 import { worded } from "../../core/cluster/events.ts";
 import { failureOfMove, whyTakenBack } from "../../core/cluster/placement-history.ts";
 import { isEmptied } from "../../core/cluster/placements.ts";
@@ -7,7 +6,7 @@ import type { LeaderContext } from "../../core/leader/context.ts";
 import { servingStatusOn } from "../../core/leader/decisions/status.ts";
 import type { ControllerHooks } from "../../core/leader/hooks.ts";
 import type { Leader } from "../../core/leader/leader.ts";
-import { moveGroup } from "../../core/leader/planned-moves.ts";
+import { type Moved, moveGroup } from "../../core/leader/planned-moves.ts";
 import { resultOf } from "../../core/leader/propose.ts";
 import { createQueue, type Part } from "../../core/leader/queue.ts";
 import { awaitChange } from "../../core/leader/watchers.ts";
@@ -62,6 +61,8 @@ export interface DrainProgress {
   readonly left: number;
   /** The unit whose group is being moved away. */
   readonly moving: string | null;
+  /** The present step in the preparation of that move. */
+  readonly step?: string;
   /** The units that cannot move at present, with the reasons. */
   readonly stuck: readonly { readonly unit: string; readonly reason: string }[];
 }
@@ -95,10 +96,10 @@ const isMovable = (view: View, unit: string): boolean =>
   view.state.units.has(unit) && assignedInGroup(view.catalog, unit).length === 0;
 
 function createDrains(context: Leader): Drains {
-  const { view, clock, propose, log, plannedMoves, watchers } = context;
+  const { view, clock, log, plannedMoves, watchers } = context;
   const term = new AbortController();
   const stuck = new Map<string, Stuck>();
-  let current: Departing | undefined;
+  let current: (Departing & { readonly cancellation: AbortController }) | undefined;
   /** The machines of units whose move outlasted MOVE_MS_MAX. A large restore can take hours. */
   const slow = new Map<string, string>();
 
@@ -110,9 +111,7 @@ function createDrains(context: Leader): Drains {
           return { unit, machine: machine.id };
     return undefined;
   };
-  const proposeRequest = async (command: RequestCommand): Promise<unknown> =>
-    resultOf(await propose(command));
-  const moveAway = async (unit: string, machine: string): Promise<void> => {
+  const moveAway = async (unit: string, machine: string, signal: AbortSignal): Promise<void> => {
     const group = view.catalog.group(unit);
     const hold = (reason: string, returned: boolean): void => {
       const untilMs = clock.now() + (returned ? RETURNED_MS : REFUSED_MS);
@@ -121,14 +120,7 @@ function createDrains(context: Leader): Drains {
       log("info", `could not move the unit: ${reason}`, { machine, unit });
     };
     try {
-      const isDrained = view.state.machines.get(machine)?.isDrained;
-      const reason = isDrained ? "its machine is drained" : "its machine is about to reboot";
-      const acceptsDataLoss = mayLoseData(view.state, machine);
-      const moved = await moveGroup(
-        plannedMoves,
-        { unit, to: undefined, reason, acceptsDataLoss },
-        proposeRequest,
-      );
+      const moved = await moveOff(context, { unit, machine }, signal);
       const isOver = () => moved.units.every((one) => movingTo(view, one) === undefined);
       const waiting = { clock, watchers, signal: term.signal };
       const done = await awaitChange(waiting, moved.units, MOVE_MS_MAX, () => isOver() || undefined);
@@ -138,7 +130,10 @@ function createDrains(context: Leader): Drains {
       if (moved.units.some((one) => view.placedOn(machine).has(one)))
         hold(whyReturned(view, moved.units, where), true);
     } catch (error) {
-      hold(describeError(error), false);
+      if (signal.aborted) return;
+      // Another try would take minutes, and hide the reason meanwhile.
+      const isTooSlow = error instanceof FlotillaError && error.code === "move-too-slow";
+      hold(isTooSlow ? `${error.message}; ${error.hint}` : describeError(error), isTooSlow);
     }
   };
   const awaitsSwitchover = createSwitchoverWait(context);
@@ -151,8 +146,8 @@ function createDrains(context: Leader): Drains {
       return task ? { task } : waitMs.length > 0 ? { againMs: Math.min(...waitMs) } : {};
     },
     perform: async (_, { unit, machine }) => {
-      current = { unit, machine };
-      await moveAway(unit, machine);
+      current = { unit, machine, cancellation: new AbortController() };
+      await moveAway(unit, machine, current.cancellation.signal);
       current = undefined;
     },
   });
@@ -165,6 +160,8 @@ function createDrains(context: Leader): Drains {
   begin();
   return {
     changed: ({ units, machines }) => {
+      const source = view.state.machines.get(current?.machine ?? "");
+      if (source && !isEmptied(view.state, source)) current?.cancellation.abort();
       const changed = new Set(units);
       forget((unit, { returned }) => !returned && (machines.size > 0 || changed.has(unit)));
       forget((unit) => !view.state.placements.has(unit));
@@ -185,8 +182,10 @@ function createDrains(context: Leader): Drains {
       });
       const isArriving = (unit: string) => !here.includes(unit) && movingTo(view, unit) !== undefined;
       const arriving = [...slow].find(([unit, from]) => from === machine && isArriving(unit))?.[0];
+      const step = current?.machine === machine ? plannedMoves.stepOf(current.unit) : undefined;
       return {
         left: here.length,
+        ...(step && { step }),
         moving:
           current?.machine === machine ? current.unit : (arriving ?? switchingOver(view, machine) ?? null),
         stuck: held,
@@ -197,6 +196,17 @@ function createDrains(context: Leader): Drains {
       queue.end();
     },
   };
+}
+
+function moveOff(
+  { view, plannedMoves, propose }: Leader,
+  { unit, machine }: Departing,
+  signal: AbortSignal,
+): Promise<Moved> {
+  const isDrained = view.state.machines.get(machine)?.isDrained;
+  const reason = isDrained ? "its machine is drained" : "its machine is about to reboot";
+  const order = { unit, to: undefined, reason, acceptsDataLoss: mayLoseData(view.state, machine), signal };
+  return moveGroup(plannedMoves, order, async (command) => resultOf(await propose(command)));
 }
 
 function whyReturned({ state: { events } }: View, units: readonly string[], target: string): string {

@@ -267,7 +267,10 @@ function viewReboots(leading: Leading): RebootsAnswer {
       isOn,
       stopped: named(leading, round.stopped),
     },
-    waitsFor: named(leading, next && reboots.waitsFor(next)),
+    waitsFor: named(
+      leading,
+      next && (reboots.waitsFor(next) ?? leading.leader.drains.progress(next.id)?.step),
+    ),
   };
 }
 

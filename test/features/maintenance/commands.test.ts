@@ -10,7 +10,7 @@ async function drain(startMs, timeoutMs) {
     const progress = { left: 0, moving: clock.now() < startMs ? "db.service" : null, stuck: [] };
     return { machines: [{ id: "m1", address: "192.0.2.1", name: "m1", drain: progress }] };
   };
-  const ended = waitUntilEmpty({ clock, client: { machines } }, "m1", timeoutMs).then(
+  const ended = waitUntilEmpty({ clock, client: { machines } }, "m1", { timeout: timeoutMs / 1000 }).then(
     () => clock.now(),
     String,
   );
@@ -25,6 +25,18 @@ test("a drain ends only when the last service runs on its new machine", async ()
 
 test("a timeout names the service that is still starting", async () => {
   assert.match(await drain(20_000, 10_000), /db\.service has left machine m1.* has not started/);
+});
+
+test("the default timeout does not end a drain during a long preparatory snapshot", async () => {
+  const clock = createVirtualClock();
+  const preparing = { left: 1, moving: "db.service", step: "taking a snapshot", stuck: [] };
+  const machines = async () => ({
+    machines: [{ id: "m1", drain: clock.now() < 400_000 ? preparing : { left: 0, moving: null } }],
+  });
+  const ended = waitUntilEmpty({ clock, client: { machines } }, "m1", {}).then(() => "drained", String);
+  await new Promise(setImmediate);
+  await clock.advance(401_000);
+  assert.is(await ended, "drained");
 });
 
 test.run();

@@ -43,7 +43,7 @@ export const listBriefly = (names: readonly string[]): string =>
 
 /** Proposes a submission of `units`, in several entries if necessary, and returns the outcomes. */
 export async function proposeSubmission(
-  { view, propose }: Leader,
+  { view, propose, clients }: Leader,
   whole: SubmitCommand,
   units: readonly Unit[],
   key: string,
@@ -58,6 +58,7 @@ export async function proposeSubmission(
   const outcomes = outcomesOf(state, whole);
   if (outcomes.some(({ outcome }) => outcome === "differs")) return outcomes;
   expectSpace(bytes);
+  clients.expectWaiting(key);
   for (const command of commands)
     resultOf(await propose(command, command === commands.at(-1) ? lastKey : undefined));
   return outcomes;

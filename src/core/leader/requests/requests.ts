@@ -12,12 +12,12 @@ import { destroyCommand, orphans, withParts, withUsers } from "../../schedule/wa
 import { isPart } from "../../unit/unit.ts";
 import { heldOn } from "../decisions/machine-loss.ts";
 import type { Leader } from "../leader.ts";
-import { type Moved, moveGroup } from "../planned-moves.ts";
 import { resultOf } from "../propose.ts";
 import { checkUnit, refuseTakenPorts, refuseTakenPortsOn, refuseUnloadable } from "./checks.ts";
 import type { GivenUnit } from "./given-unit.ts";
 import type { EvictionCause } from "./hooks.ts";
 import { bytesOf, listBriefly, proposeSubmission, refuseOversized } from "./large-submissions.ts";
+import { createMoveRequests } from "./move.ts";
 import { isUp, refuseParts, type SubmitOptions, type Submitted, submitUnits } from "./submit.ts";
 
 /** What a request needs. The requests of features are functions that take it as their first parameter. */
@@ -35,6 +35,7 @@ export function createRequests(leader: Leader, expectSpace: RequestContext["expe
   return {
     ...context,
     ...requestsOnUnits(context),
+    ...createMoveRequests(leader),
     ...requestsOnMachines(leader),
     ...requestsOnCluster(leader),
   };
@@ -76,8 +77,6 @@ function requestsOnUnits(context: RequestContext) {
         if (beforeDestroy) await beforeDestroy(leader, names);
       return proposeInTurn(leader, key, () => checkedDestroyCommand(view, names));
     },
-    /** Moves the whole group of `unit` to the machine `to`, or to one that the scheduler chooses. */
-    move: createMoveRequest(leader, (command, key) => inTurn(() => proposeRequest(leader, command, key))),
   };
 }
 
@@ -335,37 +334,4 @@ export function desireCommand(
   const all = withParts(view, names).filter((name) => !isOnDemand(name));
   const down = desired === "launched" ? all.filter((name) => !isUp(leader, name)) : [];
   return { kind: "set-desired", names: all, desired, again: withUsers(view, down) };
-}
-
-/**
- * The request to move a group. Preparing takes long, so a client may ask again with the same key. That does not begin another move.
- */
-function createMoveRequest(
-  leader: Leader,
-  agree: (command: Command, key: string) => Promise<unknown>,
-): (unit: string, to: string | undefined, key: string, acceptsDataLoss?: boolean) => Promise<Moved> {
-  const { view, plannedMoves } = leader;
-  const underWay = new Map<string, Promise<Moved>>();
-  const run = async (
-    unit: string,
-    to: string | undefined,
-    key: string,
-    acceptsDataLoss: boolean,
-  ): Promise<Moved> => {
-    const earlier = view.state.answers.get(key);
-    if (earlier) return resultOf(earlier) as Moved;
-    // A storage that has gone missing should be noticed before anything stops.
-    for (const { refresh } of hooksOf("requests")) if (refresh) await refresh(leader, unit);
-    return moveGroup(
-      plannedMoves,
-      { unit, to, reason: "requested by an operator", acceptsDataLoss },
-      (command) => agree(command, key),
-    );
-  };
-  return (unit, to, key, acceptsDataLoss = false) => {
-    const moved =
-      underWay.get(key) ?? run(unit, to, key, acceptsDataLoss).finally(() => underWay.delete(key));
-    underWay.set(key, moved);
-    return moved;
-  };
 }

@@ -1,10 +1,11 @@
 import { type Command, InvalidArgumentError } from "commander";
-import { type BodyOf, type Client, createClient } from "../../../api/client/client.ts";
+import type { BodyOf, Client } from "../../../api/client/client.ts";
 import { atLeast } from "../../../cli/arguments/change-options.ts";
-import { ExplainedInterruption, tellOnInterrupt } from "../../../cli/exit.ts";
+import { ExplainedInterruption, tellIfUnfinished, tellOnInterrupt } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/machines/names.ts";
 import { formatTable } from "../../../cli/output/table.ts";
 import {
+  logProgress,
   print,
   printJson,
   printLines,
@@ -12,7 +13,7 @@ import {
   showProgress,
   tell,
 } from "../../../cli/output/terminal.ts";
-import { openSession, type Session } from "../../../cli/session.ts";
+import { openSession, type Session, uninterruptible } from "../../../cli/session.ts";
 import { selectUnit } from "../../../cli/units/selection.ts";
 import { expectGoal } from "../../../cli/units/wait.ts";
 import { formatSize } from "../../../core/unit/values.ts";
@@ -156,6 +157,7 @@ see when each service was last backed up and verified, run:
     .action(async (given: string, options: RestoreOptions & Options, self: Command) => {
       const session = await openSession(self);
       const unit = await select(session, given, options);
+      logProgress();
       if (options.into === undefined) await restoreBackup(session, unit, options);
       else await restoreInto(session, unit, await select(session, options.into, {}), options);
     });
@@ -187,16 +189,9 @@ export async function restoreBackup(session: Session, unit: string, options: Res
   await requireConsent(question, options.yes, session.signal, { message: "nothing was restored" });
   const wanted = { ...options, snapshot: snapshot ?? "latest" };
   const set = await findReplicaSet(client, found.unit);
-  const start = `flotillactl start ${launchedIn(found).join(" ")}`;
   const outcome = await (set
-    ? tellOnInterrupt(
-        `the restore of ${found.unit} continues in the background`,
-        restoreSet(session, set, wanted),
-      )
-    : tellOnInterrupt(
-        `${found.unit} is stopped; if the restore was already requested, it runs at the next start: ${start}`,
-        restartWithSnapshot(session, found, wanted),
-      ));
+    ? restoreSet(session, set, wanted)
+    : restartWithSnapshot(session, found, wanted));
   if (options.json) return printJson(outcome);
   print(`Restored ${found.unit} from snapshot ${outcome.snapshot}${asOf} on ${callMachine(outcome.machine)}`);
   tellPreviousData();
@@ -236,17 +231,22 @@ async function restoreSet(
   options: RestoreOptions,
 ) {
   const { snapshot, time, timeout } = options;
-  const { output, machine } = await requestBackup(session.client, {
+  showProgress(`copying the snapshot of ${unit}`);
+  const staged = requestBackup(session.client, {
     unit,
     do: "ask",
     limitS: Math.ceil(timeout),
     snapshot,
     time,
   });
-  await awaitInstances(
-    session,
-    instances.filter(isInSync).map(({ name }) => name),
-    timeout * 1000,
+  const { output, machine } = await tellOnInterrupt(
+    `${unit} keeps its data, unless the copy had just completed`,
+    staged,
+  );
+  const names = instances.filter(isInSync).map(({ name }) => name);
+  await tellIfUnfinished(
+    `the restore of ${unit} continues in the background`,
+    awaitInstances(session, names, timeout * 1000),
   );
   return { unit, snapshot: output, machine, time };
 }
@@ -263,6 +263,7 @@ async function restartWithSnapshot(
   const { unit, launched } = found;
   let { machine } = found;
   let snapshot = given;
+  let isRequested = false;
   try {
     await bring(session, [...new Set([unit, ...launched])], "stopped", timeout * 1000);
     // Only once the unit is down. If this command were cut off earlier, the unit would go on writing, perhaps for months, and
@@ -275,10 +276,23 @@ async function restartWithSnapshot(
       time,
     });
     ({ output: snapshot, machine } = asked);
+    isRequested = true;
     await bring(session, launchedIn(found), "launched", timeout * 1000);
   } catch (error) {
-    if (error instanceof FlotillaError && error.code === "interrupted") throw error;
-    await goBack(session, found);
+    if (isInterruption(error)) tell(`Cancelling the restore of ${unit}; press Ctrl-C again to exit now`);
+    const lasting = session.signal.aborted ? uninterruptible(session) : session;
+    await goBack(lasting, found);
+    if (isRequested && (await restoredSnapshot(lasting, unit)) === snapshot)
+      throw new FlotillaError(
+        isInterruption(error) ? "interrupted" : "restore-failed",
+        `snapshot ${snapshot} was restored, but ${unit} is not ready: ${describeError(error)}`,
+        { hint: "the previous data is next to the data directory, with the suffix .before-TIMESTAMP" },
+      );
+    if (isInterruption(error))
+      throw new ExplainedInterruption(
+        `${unit} restarts with its previous data`,
+        "run the command again to restore",
+      );
     throw new FlotillaError(
       "restore-failed",
       `snapshot ${snapshot} was not restored: ${describeError(error)}`,
@@ -287,14 +301,16 @@ async function restartWithSnapshot(
       },
     );
   }
-  const { output } = await requestBackup(client, { unit, do: "asked" });
-  if (output.trim() === snapshot) return { unit, snapshot, machine, time };
+  if ((await restoredSnapshot(session, unit)) === snapshot) return { unit, snapshot, machine, time };
   await withdraw(session, unit);
   throw new FlotillaError("restore-lost", `${unit} is running, but snapshot ${snapshot} was not restored`, {
     at: callMachine(machine),
     hint: "the request was lost because the unit moved or its machine rebooted; run the command again",
   });
 }
+
+const restoredSnapshot = async ({ client }: Session, unit: string): Promise<string> =>
+  (await requestBackup(client, { unit, do: "asked" })).output.trim();
 
 /** Withdraws the request, so that the unit starts with the data that it had. The cluster may be trying to start it already. */
 async function goBack(session: Session, found: BackupAnswer): Promise<void> {
@@ -428,7 +444,10 @@ async function swapInSet(session: Session, attempt: Attempt, instances: readonly
   const swapped = step(session, attempt, "swap").then(() =>
     awaitInstances(session, instances, attempt.timeoutMs),
   );
-  await tellOnInterrupt(`the restore of ${attempt.target.unit} continues in the background`, swapped);
+  await tellOnInterrupt(
+    `if the restore of ${attempt.target.unit} has begun, it continues in the background`,
+    swapped,
+  );
 }
 
 /** Until this backup, a failover would bring the previous data back. */
@@ -449,12 +468,6 @@ function notSaved({ target, request }: Attempt, error: unknown): FlotillaError {
 const hasCode = (error: unknown, code: string): boolean =>
   error instanceof FlotillaError && error.code === code;
 const isInterruption = (error: unknown): boolean => hasCode(error, "interrupted");
-
-/** A session that outlasts the first Ctrl-C. The second one still ends the process. */
-function uninterruptible(session: Session): Session {
-  const { signal } = new AbortController();
-  return { ...session, signal, client: createClient({ ...session.connection, signal }) };
-}
 
 /** After a failure or Ctrl-C in `work`, gives the target its data and its state back. `stops`: the work stops the target. */
 async function revertOnFailure(

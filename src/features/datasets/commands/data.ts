@@ -1,10 +1,10 @@
 import type { Command } from "commander";
 import type { BodyOf, Client } from "../../../api/client/client.ts";
 import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../../../cli/arguments/change-options.ts";
-import { tellOnInterrupt, usageError } from "../../../cli/exit.ts";
+import { tellIfUnfinished, tellOnInterrupt, usageError } from "../../../cli/exit.ts";
 import { askForMachine, callMachine } from "../../../cli/machines/names.ts";
 import { addListing, type Listing } from "../../../cli/output/listing.ts";
-import { print, requireConsent, showProgress, tell } from "../../../cli/output/terminal.ts";
+import { logProgress, print, requireConsent, showProgress, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { knownUnits } from "../../../cli/units/selection.ts";
 import { expectGoal } from "../../../cli/units/wait.ts";
@@ -122,11 +122,13 @@ async function importData(given: string, options: Options & WaitOptions, command
     options.yes,
     session.signal,
   );
+  logProgress();
+  showProgress(`checking the pools for ${name}`);
   await requestDataUpgrade(session.client, name, { intoPool: true });
   const [unit] = await knownUnits(session.client, [name]);
   if (unit?.desired !== "launched") return print(`The data of ${name} move into the pool at its next start`);
   if (!options.block) return print(`Importing ${name}`);
-  await tellOnInterrupt(
+  await tellIfUnfinished(
     `the import of ${name} continues in the background`,
     awaitImport(session, name, options),
   );

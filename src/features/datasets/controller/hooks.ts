@@ -31,6 +31,7 @@ import { dataOf, leftDirectoriesOf, noteLastPlacement } from "../scripts/data-ma
 import { accessFiles } from "../scripts/storage.ts";
 import { commitsSnapshots } from "../scripts/supplied-programs.ts";
 import { secureData } from "./moves.ts";
+import { followSnapshotCosts } from "./snapshot-costs.ts";
 
 declare module "../../../core/leader/context.ts" {
   interface LeaderServices {
@@ -375,6 +376,7 @@ declare module "../../../core/leader/leader.ts" {
 export const hooks: ControllerHooks = {
   controllers: [
     { rank: 200, watches: ["units"], create: followBackups },
+    { rank: 215, name: "snapshotCosts", watches: ["units"], create: followSnapshotCosts },
     { rank: 220, watches: ["units", "machines"], create: followStandbys },
     { rank: 250, watches: ["units"], create: createDataWatch },
     {

@@ -1,12 +1,23 @@
 import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
-import type { AllowedLoss, MoveConsent, MovingUnits } from "../../../core/leader/planned-moves.ts";
-import { awaitChange, type Waiting } from "../../../core/leader/watchers.ts";
-import type { View } from "../../../core/schedule/view.ts";
-import { FlotillaError } from "../../../util/error.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
+import type {
+  AllowedLoss,
+  MoveConsent,
+  MovingUnits,
+  Preparation,
+} from "../../../core/leader/planned-moves.ts";
+import { awaitChange, unlessAborted } from "../../../core/leader/watchers.ts";
+import { isRunning } from "../../../core/reconcile/plan.ts";
+import { closureOf } from "../../../core/schedule/catalog.ts";
+import { formatSize } from "../../../core/unit/values.ts";
+import type { Clock } from "../../../util/clock.ts";
+import { describeError, FlotillaError } from "../../../util/error.ts";
 import { finalBackupBy, futureBackupUnit } from "../decisions/final-backup.ts";
 import { holdingData, isWithinLimit, lossesOfMove, refuseLosses } from "../decisions/placement.ts";
-import { backupUnitsInGroup } from "../decisions/spec.ts";
+import { nextSnapshotLimitMs, PREPARATORY_MS_MAX } from "../decisions/snapshot-cost.ts";
+import { backupUnitsInGroup, specOf } from "../decisions/spec.ts";
+import { remedyFor } from "./snapshot-costs.ts";
 
 /** Longest wait for the record that a unit runs with its newest data, in milliseconds. */
 const NOTED_MS_MAX = 5_000;
@@ -16,13 +27,13 @@ const FRESH_MS = 15_000;
 /**
  * Checks a move against `allowed`, and backs up running services so that their final backup is short. Returns the services
  * that move without a final backup.
- * @throws FlotillaError `data-loss`; `move-refused` if a backup fails, because the final backup would fail as well
+ * @throws FlotillaError `data-loss`; `move-refused` if the final backup would fail or take too long, or the target is full
  */
 export async function secureData(
-  context: LeaderContext,
-  { units, running }: MovingUnits,
+  context: Leader,
+  { to, units, running }: MovingUnits,
   allowed: AllowedLoss,
-  waiting: Waiting,
+  preparation: Preparation,
 ): Promise<MoveConsent> {
   const { view, clock } = context;
   const { backups, failures, placements } = view.state;
@@ -41,34 +52,123 @@ export async function secureData(
     const { by: lastBy, at, failingSince } = backups.get(unit) ?? {};
     const by = futureBackupUnit(view, unit)?.by ?? (lossy.has(unit) ? lastBy : undefined);
     if (by === undefined) continue;
+    view.preparatoryMs?.delete(by);
+    if (allowed !== "failover") await unlessAborted(preparation.signal, expectRoom(context, unit, to));
     if (!running.includes(unit)) {
       if (allowed === "any" && failingSince !== undefined) lossy.add(unit);
       continue;
     }
     const isNoted = () => futureBackupUnit(view, unit)?.isNoted !== false || undefined;
     // A service that keeps crashing is never seen running. Its data are marked after its stop, in time for the final backup.
-    if (!(await awaitChange(waiting, [unit], NOTED_MS_MAX, isNoted)) && allowed === "failover") continue;
+    if (!(await awaitChange(preparation, [unit], NOTED_MS_MAX, isNoted)) && allowed === "failover") continue;
     const isFresh = clock.wall() - (at ?? 0) < FRESH_MS && failingSince === undefined;
-    if ((isFresh && allowed !== "any") || (await runBackup(context, by))) continue;
-    if (allowed !== "any" && !lossy.has(unit))
-      throw new FlotillaError(
-        "move-refused",
-        `${by} could not take a snapshot of ${unit}; nothing was stopped`,
-        {
-          hint: `see flotillactl journal ${by}; retry with flotillactl backup run ${unit}`,
-        },
-      );
+    if (isFresh && allowed !== "any") continue;
+    // A failed service must not wait for several snapshots, and a lossy move has no final one to predict.
+    const mustFit = allowed !== "failover" && !lossy.has(unit);
+    const refusal = await takeSnapshots(context, { unit, by, mustFit }, preparation);
+    if (!refusal) continue;
+    if (allowed !== "any" && !lossy.has(unit)) throw refusal;
     lossy.add(unit);
   }
   return supports(view.state, "datasets") && lossy.size > 0 ? { lossy: [...lossy] } : {};
 }
 
-async function runBackup({ view, controllers }: LeaderContext, by: string): Promise<boolean> {
-  return (await controllers.get(view.state.placements.get(by)?.machine ?? "")?.link?.start(by)) === "done";
+/** Backs up a running service; with `mustFit`, until a snapshot is short. Returns why a final snapshot would not succeed. */
+async function takeSnapshots(
+  leader: Leader,
+  { unit, by, mustFit }: { readonly unit: string; readonly by: string; readonly mustFit: boolean },
+  { clock, signal, report }: Preparation,
+): Promise<FlotillaError | undefined> {
+  const home = leader.controllers.get(leader.view.homeOf(by) ?? "");
+  const observed = () => home?.units?.of(by);
+  const isUsuallyLong = (leader.snapshotCosts.ifHigh(unit)?.durationMs ?? 0) > PREPARATORY_MS_MAX;
+  let step = `taking a snapshot of ${unit} while it runs`;
+  let previousMs: number | undefined;
+  for (let round = 1; ; round++) {
+    signal.throwIfAborted();
+    if (!home?.link) return snapshotFailed(unit, by);
+    report(step);
+    // systemd merges the start with a run that is under way.
+    const isJoined = round === 1 && isRunning({ active: observed()?.active });
+    const beganMs = clock.now();
+    const limitMs = previousMs && nextSnapshotLimitMs(previousMs);
+    const result = await within(clock, limitMs, unlessAborted(signal, home.link.start(by)));
+    if (result === "late") return tooSlow(leader, unit, previousMs ?? 0);
+    if (result !== "done") return snapshotFailed(unit, by);
+    if (!mustFit) return undefined;
+    if (leader.view.state.newestData.get(unit)?.copy?.check?.damage)
+      return new FlotillaError("move-refused", `the replica of ${unit} is damaged; nothing was stopped`, {
+        hint: "the cluster rebuilds it; repeat the command when flotillactl ready passes",
+      });
+    const joined = isJoined ? observed()?.state?.run : undefined;
+    const tookMs = Math.max(clock.now() - beganMs, joined ? clock.wall() - joined.startedAtMs : 0);
+    if (tookMs <= PREPARATORY_MS_MAX) {
+      leader.view.preparatoryMs = (leader.view.preparatoryMs ?? new Map()).set(by, tookMs);
+      return undefined;
+    }
+    // A burst of writes that ended before the request can make the next run longer than one that was under way.
+    if (!isJoined || isUsuallyLong) previousMs = tookMs;
+    step = `taking snapshot ${round + 1} of ${unit} while it runs, because the last one took ${seconds(tookMs)}`;
+  }
+}
+
+const within = <T>(clock: Clock, limitMs: number | undefined, work: Promise<T>): Promise<T | "late"> =>
+  new Promise((resolve, reject) => {
+    const cancel = limitMs === undefined ? undefined : clock.after(limitMs, () => resolve("late"));
+    work.then(resolve, reject).finally(cancel);
+  });
+
+const seconds = (ms: number): string => `${Math.round(ms / 1000)} s`;
+
+const snapshotFailed = (unit: string, by: string): FlotillaError =>
+  new FlotillaError("move-refused", `${by} could not take a snapshot of ${unit}; nothing was stopped`, {
+    hint: `see flotillactl journal ${by}; retry with flotillactl backup run ${unit}`,
+  });
+
+const tooSlow = (leader: Leader, unit: string, tookMs: number): FlotillaError =>
+  new FlotillaError(
+    "move-too-slow",
+    `${unit} would be down too long for its final snapshot: one snapshot took ${seconds(tookMs)}, and the next over ` +
+      `${seconds(nextSnapshotLimitMs(tookMs))} (the limit is ${seconds(PREPARATORY_MS_MAX)}); nothing was stopped`,
+    {
+      hint: `${remedyFor(leader, unit)}; to accept the downtime instead, stop the services of its group, move it, and start them`,
+    },
+  );
+
+/** The files that database kinds leave out of their snapshots. */
+const UNSAVED = ["pgdata", "*.new", "temp-*.rdb"].map((pattern) => `--exclude=${pattern}`);
+
+/** Refuses a target that is known to lack the room for a restore. Otherwise a failed restore reverts the move. */
+async function expectRoom(
+  { view, controllers, log }: LeaderContext,
+  unit: string,
+  to: string,
+): Promise<void> {
+  const { catalog } = view;
+  const kind = catalog.get(unit)?.flotilla.data?.kind;
+  const { directory } = specOf(catalog, unit);
+  const [source, target] = [view.homeOf(unit) ?? "", to].map((machine) => controllers.get(machine)?.link);
+  // The file system of a mount unit may not be mounted on the target yet.
+  const needsMount = closureOf(unit, catalog.requirements).some((one) => one.endsWith(".mount"));
+  if (!kind || !directory || !source || !target || needsMount || !futureBackupUnit(view, unit)) return;
+  const unknown = (error: unknown): string => {
+    log("warning", `could not check the room for a move: ${describeError(error)}`, { unit, machine: to });
+    return "";
+  };
+  const room = await target.measureData("room", directory).catch(unknown);
+  const size =
+    room &&
+    (await source.measureData("size", directory, room, ...(kind === "files" ? [] : UNSAVED)).catch(unknown));
+  if (Number(size) > Number(room))
+    throw new FlotillaError(
+      "move-refused",
+      `${unit} has ${formatSize(Number(size))} of data, and machine ${to} has ${formatSize(Number(room))} free for ${directory}; nothing was stopped`,
+      { hint: "free up space there, for example with flotillactl data delete, or choose another machine" },
+    );
 }
 
 /** The present step in the planned move of a unit's group, as shown to users. */
-export function describeStage(view: View, unit: string): string {
+export function describeStage({ view, controllers }: LeaderContext, unit: string): string {
   const { placements, moves } = view.state;
   const isLeaving = (one: string) => placements.has(one) && moves.has(one);
   for (const one of backupUnitsInGroup(view.catalog, unit).filter(isLeaving)) {
@@ -78,5 +178,11 @@ export function describeStage(view: View, unit: string): string {
   const stopping = view.catalog
     .group(unit)
     .find((one) => isLeaving(one) && !view.catalog.get(one)?.flotilla.backup);
-  return stopping === undefined ? "starting on the target machine" : `stopping ${stopping}`;
+  if (stopping !== undefined) return `stopping ${stopping}`;
+  for (const one of backupUnitsInGroup(view.catalog, unit)) {
+    const restored = view.catalog.get(one)?.flotilla.restores;
+    const { active } = controllers.get(view.homeOf(one) ?? "")?.units?.of(one) ?? {};
+    if (restored !== undefined && active === "activating") return `restoring the data of ${restored}`;
+  }
+  return "starting on the target machine";
 }

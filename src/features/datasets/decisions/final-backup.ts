@@ -13,6 +13,15 @@ import { backupUnitsInGroup, isRestored, specOf } from "./spec.ts";
 
 /** How long a service may be down for its final backup, in milliseconds. */
 export const FINAL_BACKUP_MS_MAX = 60_000;
+/** The limit if an operator has stopped the service, so that there is no outage to end. */
+const STOPPED_MS_MAX = 3_600_000;
+
+declare module "../../../core/schedule/view.ts" {
+  interface View {
+    /** How long each backup unit took when this leader last prepared its move, in milliseconds. */
+    preparatoryMs?: Map<string, number>;
+  }
+}
 
 /** The backup that a backup unit must make before it may leave its machine. */
 interface FinalBackup {
@@ -112,8 +121,18 @@ export function decideFinalBackup(
   }
   const problem = seen?.unitProblem(unit);
   if (problem !== undefined) return { ...cancelDeparture(view, placement, problem), holdMs: REFUSING_MS_MAX };
-  const reason = `${unit} did not finish the final snapshot of ${last.of} within ${FINAL_BACKUP_MS_MAX / 1_000} s`;
-  return { ...cancelDeparture(view, placement, reason), holdMs: FINAL_BACKUP_MS_MAX };
+  const holdMs = finalLimitMs(view, unit);
+  const reason = `${unit} did not finish the final snapshot of ${last.of} within ${Math.round(holdMs / 1_000)} s`;
+  return { ...cancelDeparture(view, placement, reason), holdMs };
+}
+
+/** Cancelling a snapshot that takes as long as predicted would cause an outage for nothing. */
+function finalLimitMs({ state, catalog, preparatoryMs }: View, backupUnit: string): number {
+  const isLaunched = (unit: string): boolean =>
+    !unit.endsWith(".timer") && state.units.get(unit)?.desired === "launched";
+  return catalog.group(backupUnit).some(isLaunched)
+    ? Math.max(FINAL_BACKUP_MS_MAX, 2 * (preparatoryMs?.get(backupUnit) ?? 0))
+    : STOPPED_MS_MAX;
 }
 
 /** The result of a unit's run in this generation. `unseen`: it has ended with an unknown result. */

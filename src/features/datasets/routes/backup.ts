@@ -159,7 +159,13 @@ export const backupRoutes = [
               (now) => restoreRequest(now, home.id, found.id),
               key,
             );
-          } else await perform({ do: "ask", restore, ...wanted });
+          } else {
+            const { clients } = leading.leader;
+            clients.expectWaiting(key);
+            await perform({ do: "ask", restore, ...wanted });
+            if (clients.hasLeft(key)) await perform({ do: "withdraw", restore });
+            clients.expectWaiting(key);
+          }
           return { ...known, output: found.id, snapshots: [found] };
         }
         case "asked": {
@@ -167,8 +173,14 @@ export const backupRoutes = [
           await reportRestore(leading.leader, unit, home.id, output.trim());
           return { ...known, output };
         }
-        case "withdraw":
-          return { ...known, output: await perform({ do: body.do, restore: restorerOf(backupRoles) }) };
+        case "withdraw": {
+          const restore = restorerOf(backupRoles);
+          // A restore that has read the request would replace the data when its download ends.
+          const { link, units } = leading.leader.controllers.get(home.id) ?? {};
+          const output = await perform({ do: "withdraw", restore });
+          if (units?.of(restore).active === "activating") await link?.stop(restore);
+          return { ...known, output };
+        }
       }
     },
   }),

@@ -98,8 +98,8 @@ export const dataRoutes = [
     summary: "Delete one directory of a dataset from a machine",
     body: deleteDataRequest,
     answer: revisionAnswer,
-    handle: ({ leading, path, body }) =>
-      revisionAfter(leading, deleteDirectory(leading, path.name, body.machine, body.path)),
+    handle: ({ leading, path, body, key }) =>
+      revisionAfter(leading, deleteDirectory(leading, path.name, body.machine, body.path, key)),
   }),
   route("DELETE /v1/datasets/:name", "admin", {
     summary: "Forget a dataset; its files stay on the machines",
@@ -151,7 +151,13 @@ async function expectRoomInPool(leader: Leader, name: string): Promise<void> {
     );
 }
 
-async function deleteDirectory(leading: Leading, unit: string, machine: string, path: string): Promise<void> {
+async function deleteDirectory(
+  leading: Leading,
+  unit: string,
+  machine: string,
+  path: string,
+  key: string,
+): Promise<void> {
   const { view } = leading.leader;
   const { paths, isMarked } = datasetOf(view, unit);
   // Without a backup or restore unit, the directory is only a guess from the service's file.
@@ -177,6 +183,7 @@ async function deleteDirectory(leading: Leading, unit: string, machine: string, 
       "dataset-in-use",
       `${path} on machine ${machine} is in use by ${user} and was not deleted`,
     );
+  leading.leader.clients.expectWaiting(key);
   await link.deleteData(paths.directory, found);
 }
 

@@ -5,6 +5,7 @@ import { finalBackupBy, finalBackupUnitsOf, isBackupLeaving } from "../decisions
 import { withReplicationKey } from "../decisions/replication.ts";
 import { isDerived } from "../options/data.ts";
 import { dataSteps, markData, noteLastPlacement, noteMissedRuns, restoreProblemPath } from "./data-marks.ts";
+import { measureData } from "./measure.ts";
 import { checkReplica, flushReplica } from "./replica-check.ts";
 import {
   authorizeReplication,
@@ -21,6 +22,7 @@ const operations = (bind: BindOperation, { checks, keyEdits }: SharedLimits) => 
   const deletions = limitConcurrency(1);
   return {
     markData: bind(markData, checks),
+    measureData: bind(measureData, 1),
     listData: bind(listData, 1),
     deleteData: bind(deleteData, deletions),
     deleteSuperseded: bind(deleteSuperseded, deletions),

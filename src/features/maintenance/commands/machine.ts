@@ -5,6 +5,7 @@ import {
   atLeast,
   type DataLossOptions,
   dataLossOption,
+  isPatient,
   timeoutMsOf,
   type WaitOptions,
 } from "../../../cli/arguments/change-options.ts";
@@ -12,7 +13,7 @@ import { tellLeftBehind } from "../../../cli/commands/move.ts";
 import { exitCodeOf, exitCodes, tellOnInterrupt, usageError } from "../../../cli/exit.ts";
 import { follow } from "../../../cli/follow.ts";
 import { askForMachine, callMachine, findMachine } from "../../../cli/machines/names.ts";
-import { output, print, printJson, showProgress } from "../../../cli/output/terminal.ts";
+import { logProgress, output, print, printJson, showProgress } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { plural } from "../../../page/names.ts";
 import { FlotillaError } from "../../../util/error.ts";
@@ -30,7 +31,8 @@ async function drain(given: string, options: WaitOptions & DataLossOptions, comm
   });
   tellLeftBehind(leftBehind);
   if (!options.block) return print(`Triggered machine ${callMachine(machine)} drain`);
-  const waiting = waitUntilEmpty(session, machine.id, timeoutMsOf(options));
+  logProgress();
+  const waiting = waitUntilEmpty(session, machine.id, options);
   await tellOnInterrupt(`the drain of machine ${machine.id} continues in the background`, waiting);
   print(`Machine ${callMachine(machine)} drained`);
 }
@@ -43,7 +45,9 @@ async function undrain(given: string, _: unknown, command: Command): Promise<voi
 }
 
 /** Waits until all units have left, and have started elsewhere. Throws if the remaining units cannot move, or take too long. */
-export async function waitUntilEmpty(session: Session, id: string, timeoutMs: number): Promise<void> {
+export async function waitUntilEmpty(session: Session, id: string, options: WaitOptions): Promise<void> {
+  const timeoutMs = timeoutMsOf(options);
+  let preparations = 0;
   await follow(session.clock, { pauseMs: DRAIN_POLL_MS, timeoutMs }, async () => {
     const { machines } = await session.client.machines();
     const machine = machines.find((one) => one.id === id);
@@ -55,8 +59,11 @@ export async function waitUntilEmpty(session: Session, id: string, timeoutMs: nu
     if (state.left === 0 && state.moving === null) return { result: undefined };
     if (state.moving === null && state.stuck.length === state.left) throw incomplete(machine, state);
 
-    const moving = state.moving === null ? "" : `, moving ${state.moving}`;
+    const moving = state.moving === null ? "" : `, ${state.step ?? `moving ${state.moving}`}`;
+    // The default timeout does not run during a preparatory snapshot, which may take any time.
+    if (state.step !== undefined && !isPatient(options)) preparations++;
     return {
+      stage: String(preparations),
       progress: `draining ${callMachine(machine)}: ${plural(state.left, "unit")} left${moving}`,
       onTimeout: () => {
         throw late(machine, state, timeoutMs);
@@ -67,6 +74,9 @@ export async function waitUntilEmpty(session: Session, id: string, timeoutMs: nu
 
 type State = NonNullable<MachineView["drain"]>;
 
+const howToEnd = ({ name, address }: MachineView): string =>
+  `end the drain with flotillactl machine undrain ${name ?? address}`;
+
 function incomplete(machine: MachineView, { stuck }: State): FlotillaError {
   const lines = stuck.map(({ unit, reason }) => `\n  ${unit}: ${reason.replaceAll("\n", "\n  ")}`);
   const which = `${stuck.length} unit${stuck.length === 1 ? "" : "s"}`;
@@ -74,7 +84,7 @@ function incomplete(machine: MachineView, { stuck }: State): FlotillaError {
     "drain-incomplete",
     `${which} cannot leave machine ${callMachine(machine)}:${lines.join("")}`,
     {
-      hint: "the drain continues, and these units move as soon as they can; you can also stop them with flotillactl stop",
+      hint: `the drain continues, and these units move as soon as they can; you can also stop them with flotillactl stop, or ${howToEnd(machine)}`,
     },
   );
 }
@@ -90,7 +100,9 @@ function late(machine: MachineView, { left, stuck, moving }: State, timeoutMs: n
   return new FlotillaError(
     "timed-out",
     `machine ${callMachine(machine)} still has ${plural(left, "unit")} after ${timeoutMs / 1000} s${reasons}`,
-    { hint: "the drain continues in the background; run flotillactl list-machines to check its progress" },
+    {
+      hint: `the drain continues in the background; run flotillactl list-machines to check its progress, or ${howToEnd(machine)}`,
+    },
   );
 }
 
@@ -180,6 +192,7 @@ async function reboot(given: readonly string[], options: Options, command: Comma
   const limitMs = options.timeout === undefined ? Number.POSITIVE_INFINITY : options.timeout * 1000;
   const continuation =
     "the reboots continue in the background; to cancel the remaining reboots, run flotillactl machine reboot --cancel";
+  logProgress();
   const last = await tellOnInterrupt(continuation, followReboots(session, limitMs, !json));
   if (json) printJson({ ...last, ...(leftBehind.length > 0 && { leftBehind }) });
 }

@@ -5,8 +5,8 @@ import {
   dataLossOption,
   timeoutMsOf,
 } from "../../../cli/arguments/change-options.ts";
-import { arrive, tellLeftBehind } from "../../../cli/commands/move.ts";
-import { tellOnInterrupt } from "../../../cli/exit.ts";
+import { arrive, requestMove, tellLeftBehind } from "../../../cli/commands/move.ts";
+import { tellIfUnfinished } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/machines/names.ts";
 import { print, printJson, requireConsent, tell } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
@@ -46,10 +46,8 @@ async function rebalance(options: Options, command: Command): Promise<void> {
   const timeoutMs = timeoutMsOf(options);
   for (const { units, to } of moves) {
     const [name = ""] = units;
-    const moved = await session.client.call("POST /v1/move", {
-      body: { name, machine: to.id, acceptDataLoss },
-    });
-    await tellOnInterrupt(
+    const moved = await requestMove(session, { name, machine: to.id, acceptDataLoss }, options);
+    await tellIfUnfinished(
       `the move of ${name} continues in the background; the remaining moves are canceled`,
       arrive(session, moved, timeoutMs),
     );

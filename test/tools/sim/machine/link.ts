@@ -108,6 +108,7 @@ export async function connectSimulated(
       askCopies: async () => ({ kind: "silent" }),
       findListeners: async () => [],
       tryPort: async () => undefined,
+      measureData: async () => "",
       inspectPool: async () => undefined,
       mountUsers: async () => [],
       askResolver: async () => parseResolver(""),

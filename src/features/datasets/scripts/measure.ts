@@ -1,0 +1,42 @@
+import { runScript } from "../../../core/machine/script.ts";
+import type { Connection } from "../../../core/machine/ssh/ssh.ts";
+import { shellScript } from "../../../util/shell-script.ts";
+import type { SnapshotCost } from "../decisions/snapshot-cost.ts";
+
+/** Returns the output of measure.sh. */
+export async function measureData(
+  connection: Connection,
+  ...args: readonly ["runs" | "room" | "size", ...string[]]
+): Promise<string> {
+  const { stdout } = await runScript(connection, {
+    shell: "bash",
+    text: shellScript("features/datasets/scripts/measure.sh"),
+    isPiped: true,
+    args,
+    limitMs: 30_000,
+    outputBytesMax: 2 * 2 ** 20,
+    failure: { code: "data-command-failed" },
+  });
+  return stdout.trim();
+}
+
+/**
+ * The successful runs in the journal of a backup unit, oldest first. The journal outlasts a leader, and the units of earlier
+ * releases log their pauses too.
+ */
+export function parseRuns(journal: string): SnapshotCost[] {
+  const runs: SnapshotCost[] = [];
+  let current: { readonly startMs: number; pauseMs: number } | undefined;
+  for (const line of journal.split("\n").filter((one) => one.startsWith("{"))) {
+    const entry: Readonly<Record<string, unknown>> = JSON.parse(line);
+    const atMs = Math.round(Number(entry["__MONOTONIC_TIMESTAMP"]) / 1000);
+    const [, pauseMs = 0] = /^paused \S+ for (\d+) ms$/.exec(String(entry["MESSAGE"])) ?? [];
+    if (current) current.pauseMs = Math.max(current.pauseMs, Number(pauseMs));
+    if (entry["JOB_TYPE"] !== "start") continue;
+    const result = entry["JOB_RESULT"];
+    if (current && result === "done")
+      runs.push({ durationMs: atMs - current.startMs, pauseMs: current.pauseMs });
+    current = result === undefined ? { startMs: atMs, pauseMs: 0 } : undefined;
+  }
+  return runs;
+}
