@@ -1,5 +1,6 @@
 import type { View } from "../../../core/schedule/view.ts";
-import { directoriesOf, isInPool, whyNotMounted } from "./layout.ts";
+import { isInPool, whyNotMounted } from "./layout.ts";
+import { directoriesOf } from "./saved-directories.ts";
 import { specOf } from "./spec.ts";
 
 /** What a run of a backup unit has cost, in milliseconds. */
