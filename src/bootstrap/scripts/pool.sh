@@ -70,13 +70,16 @@ check_room() { # BYTES that the file takes already
 
 allocated() { if [ -e "$1" ]; then du -B1 "$1" | cut -f1; else echo 0; fi; }
 
+# Every fsync writes several tree nodes. With the smallest nodes and one copy of each, a commit writes less than a third as much.
+make_file_system() { mkfs.btrfs -q --nodiscard --metadata single --nodesize "$(getconf PAGESIZE)" -L "$label" "$@"; }
+
 create_file() {
   rm -f "$image.new"
   install -m 600 /dev/null "$image.new"
   # With copy-on-write, the preallocated blocks would serve only the first write.
   [ "$(stat -f -c %T "$image.new")" != btrfs ] || chattr +C "$image.new"
   fallocate -l "$wanted" "$image.new"
-  mkfs.btrfs -q --nodiscard -L "$label" "$image.new"
+  make_file_system "$image.new"
   # mkfs.btrfs may have punched holes.
   fallocate -l "$wanted" "$image.new"
   sync -f "$image.new"
@@ -136,7 +139,7 @@ format_device() {
   identity >"$intent"
   sync -f "$intent" "${intent%/*}"
   # mkfs.btrfs opens the device exclusively, so it fails if a program or another mount namespace holds it.
-  mkfs.btrfs -q --nodiscard -L "$label" "$@" "$source" || { rm "$intent" && false; }
+  make_file_system "$@" "$source" || { rm "$intent" && false; }
 }
 
 prepare_device() {
