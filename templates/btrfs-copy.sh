@@ -56,10 +56,32 @@ begin() { # NAME. Removes incomplete snapshots of earlier runs, so that a failed
   mkdir "$copies/.$1"
 }
 
-receive() { # NAME
+# A stream may share blocks with its parent. Older versions of btrfs-progs look for these only in received snapshots, but after a move
+# the parent is one that this machine took. Receiving its empty difference from itself makes a copy that they find.
+alias_parent() { # PARENT DIRECTORY
+  local path=$copies/$1/data
+  btrfs subvolume show "$path" | grep 'Received UUID:\s*-$' >/dev/null || return 0
+  mkdir "$2"
+  btrfs -q send -p "$path" "$path" | btrfs -q receive "$2"
+}
+
+receive() { # NAME [PARENT]. The status is 98 if only a full transfer can succeed.
+  local errors status=0 alias=$copies/.0-parent
   begin "$1"
+  # Release 0.6.0 does not name the parent, which is one of the last two snapshots.
+  make_room 20 "${2:-$(list_names | tail -n 2 | sed -n 1p)}"
+  [ -z "${2:-}" ] || alias_parent "$2" "$alias"
   # The stream comes from another machine: it must not write outside this directory, nor to a device that it creates.
-  flock "$copies/.$1" setpriv --bounding-set=-mknod btrfs -q receive --chroot -e "$copies/.$1"
+  errors=$(flock "$copies/.$1" setpriv --bounding-set=-mknod btrfs -q receive --chroot -e "$copies/.$1" 2>&1) || status=$?
+  remove "$alias"
+  [ $status != 0 ] || return 0
+  echo "$errors" >&2
+  # The incomplete snapshot may have filled a file system that other services use.
+  remove "$copies/.$1"
+  btrfs -q filesystem sync "$copies"
+  # A stream does not carry chattr +C, and files that differ in it cannot share blocks.
+  case $errors in *"failed to clone"*"Invalid argument"* | *"did not find source subvol"* | *"cannot find parent"*) return 98 ;; esac
+  return $status
 }
 
 finish() { # NAME. A snapshot with its final name is complete, even after a power failure.
@@ -69,11 +91,37 @@ finish() { # NAME. A snapshot with its final name is complete, even after a powe
   [ -z "$keep" ] || prune
 }
 
+forget() { # NAME. A snapshot that is being read stays until a later run.
+  if flock -n "$copies/$1" mv -T "$copies/$1" "$copies/.$1"; then remove "$copies/.$1"; fi
+}
+
 prune() {
   local name
-  for name in $(list_names | head -n "-$keep"); do
-    # A snapshot that is being read stays until a later run.
-    if flock -n "$copies/$name" mv -T "$copies/$name" "$copies/.$name"; then remove "$copies/.$name"; fi
+  for name in $(list_names | head -n "-$keep"); do forget "$name"; done
+}
+
+free_bytes() { echo $(($(stat -f -c '%a * %S' "$copies"))); }
+
+is_short_of() { # PERCENT of free space. Outside the pool, the administrator has chosen how many snapshots to keep.
+  [[ -n $keep && $copies = /var/lib/flotilla-pool/* ]] && (($(stat -f -c '100 * %a / %b' "$copies") < $1))
+}
+
+reclaim() { # btrfs frees the blocks of deleted snapshots in the background, and counts them at the next commit.
+  btrfs -q filesystem sync "$copies"
+  timeout 60 btrfs subvolume sync "$copies" >/dev/null || [ $? = 124 ]
+  sync -f "$copies"
+}
+
+make_room() { # PERCENT [PARENT]. Deletes the oldest snapshots until so much is free, but neither the newest nor the parent.
+  local name
+  is_short_of "$1" || return 0
+  reclaim
+  for name in $(list_names | head -n -1); do
+    is_short_of "$1" || break
+    [ "$name" != "${2:-}" ] || continue
+    echo "less than $1% of the pool of $HOSTNAME is free: deleting snapshot $name" >&2
+    forget "$name"
+    reclaim
   done
 }
 
@@ -296,6 +344,18 @@ at_keeper() { # FUNCTION ARGUMENT... Runs the function as root on the standby.
 
 latest_common() { comm -12 <(list_names) <(echo "$1") | tail -n 1; } # NAMES on the standby
 
+push() { send ".$1" "${2:-}" | at_keeper receive "$@"; } # NAME [PARENT]
+pull() { at_keeper send "$1" "${2:-}" | receive "$@"; }
+
+transfer() { # push|pull NAME NAMES_ON_THE_STANDBY
+  local parent status=0
+  parent=$(latest_common "$3")
+  "$1" "$2" ${parent:+"$parent"} || status=$?
+  [ $status = 98 ] || return $status
+  echo "the difference from snapshot $parent cannot be applied: sending all data"
+  "$1" "$2"
+}
+
 name_of() { # ID
   local name
   name=$(at_keeper list_names | awk -F_ -v id="$1" '$5 "" == id')
@@ -321,6 +381,21 @@ refuse_nested() { # a snapshot contains nested subvolumes and mounts only as emp
   [ -z "$nested" ] || fail backup-nested "a snapshot of $directory would not include $nested"
 }
 
+# While runs fail, the snapshots on this machine retain ever more overwritten data. Without the last one, the next transfer is a
+# full one, so it is deleted only if that at least doubles the free space.
+release_space() {
+  local name retained
+  for name in "$copies"/.[0-9]*; do remove "$name"; done
+  make_room 20
+  name=$(list_names | tail -n 1)
+  [ -n "$name" ] && is_short_of 10 || return 0
+  retained=$(btrfs filesystem du -s --raw "$copies/$name/data" | awk 'NR == 2 { print $2 }')
+  ((retained > $(free_bytes))) || return 0
+  echo "the pool of $HOSTNAME is nearly full: deleting its last snapshot $name" >&2
+  forget "$name"
+  reclaim
+}
+
 save() {
   local theirs serial stay name
   expect_no_link "$directory"
@@ -328,6 +403,10 @@ save() {
   need_subvolume
   refuse_nested
   expect_paths_mounted
+  # A stopped service is down until this run ends, so pruning can wait.
+  [ "${BACKUP_STOPPED:-}" != yes ] || keep=
+  # Closing descriptor 6 ends a pause.
+  trap 'exec 6>&-; release_space' EXIT
   theirs=$(at_keeper list_names)
   serial=$({ list_names; echo "$theirs"; } | sort | tail -n 1 | cut -d_ -f1)
   stay=$(sort -n "$directory.flotilla-stay" | tail -n 1)
@@ -335,30 +414,33 @@ save() {
     "$(</proc/sys/kernel/random/uuid)" "${HOSTNAME//[^a-zA-Z0-9.-]/-}"
   begin "$name"
   # Without a pause, btrfs may miss an unsynced write and include a later one. A database of a known kind syncs what it needs.
+  # The snapshot must write all cached changes, so most of them are written before the pause.
   case ${BACKUP_STOPPED:-}:${BACKUP_KIND:-files}:${BACKUP_MOUNTS:-} in
     yes:*) ;;
-    *:files:* | *:freeze:* | *:*:*:*) [ -z "${BACKUP_TAG:-}" ] || pause ;;
+    *:files:* | *:freeze:* | *:*:*:*) [ -z "${BACKUP_TAG:-}" ] || { sync -f "$directory"; pause; } ;;
   esac
   btrfs subvolume snapshot -r "$directory" "$copies/.$name/data" >/dev/null
   resume
   holds_data "$copies/.$name/data" || fail backup-empty "$directory is empty"
-  send ".$name" "$(latest_common "$theirs")" | at_keeper receive "$name"
+  transfer push "$name" "$theirs"
+  at_keeper finish "$name"
+  trap - EXIT
   if [ "${BACKUP_STOPPED:-}" = yes ]; then
-    # The service is down until this run ends. Pruning can wait, and the local snapshot only makes a later transfer shorter.
-    keep='' at_keeper finish "$name"
+    # The local snapshot only makes a later transfer shorter.
     mv -T "$copies/.$name" "$copies/$name"
     return
   fi
   # This machine prunes last, and both keep at least two snapshots, so they share a snapshot even if a run is interrupted.
-  at_keeper finish "$name"
   finish "$name"
+  # The standby has the earlier snapshots too, and the service may need much room at once.
+  make_room 50
 }
 
 bring() { # NAME. The existing directory is set aside only after the snapshot has been received completely.
   local theirs new=0-restoring
   if [ ! -e "$copies/$1" ]; then
     theirs=$(at_keeper list_names)
-    at_keeper send "$1" "$(latest_common "$theirs")" | receive "$1"
+    transfer pull "$1" "$theirs"
     finish "$1"
   fi
   hold "$1"
