@@ -11,6 +11,7 @@ import type { Bench } from "./bench.ts";
 import { blips } from "./blips.ts";
 import { changes } from "./changes.ts";
 import { copies, copiesParts } from "./copies.ts";
+import { dataset } from "./dataset.ts";
 import { election } from "./election.ts";
 import { type Figure, figureOf, formatFigures } from "./figure.ts";
 import { apply300, help, list100, list1000 } from "./list.ts";
@@ -34,6 +35,7 @@ const benches: Readonly<Record<string, Bench>> = {
   raft,
   machine,
   copies,
+  dataset: dataset(1, 10),
   pause,
   postgresql,
   scale,
@@ -62,6 +64,7 @@ const parts: Readonly<Record<string, Bench>> = {
   ...takeovers,
   ...pressures,
   ...copiesParts,
+  "dataset-1": dataset(1),
   "postgresql-alone": postgresqlAlone,
 };
 
