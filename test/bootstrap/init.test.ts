@@ -21,6 +21,7 @@ import {
 } from "../../src/bootstrap/init/draft.ts";
 import { createFiles, excludeFromImages } from "../../src/bootstrap/init/files.ts";
 import { inspectForDraft } from "../../src/bootstrap/init/inspect.ts";
+import { choosePool } from "../../src/bootstrap/init/pool.ts";
 import { createReport, type Run } from "../../src/bootstrap/run.ts";
 import { openStateDirectory } from "../../src/bootstrap/state-dir.ts";
 import type { GlobalOptions } from "../../src/cli/arguments/global-options.ts";
@@ -154,9 +155,11 @@ test("bootstrap reads from the cluster file what init has found", () => {
     identity: '/keys/a "b"',
     jump: "gate",
     machines: draftMachines([first, other]),
+    pool: { size: "8G", reason: null },
     packagesOf: (machine) => packagesOn(exampleApplication(), machine),
   });
   const file = parseClusterFile(parseToml(text), "cluster.toml");
+  assert.equal(file.pool, { kind: "file", bytes: 8 * 2 ** 30 });
   assert.equal(
     [file.name, file.identityFile, file.jump, file.packages],
     ["harbour", '/keys/a "b"', "gate", ["restic"]],
@@ -175,6 +178,43 @@ test("bootstrap reads from the cluster file what init has found", () => {
       ["10.0.0.2", "b.example.org", "ops", 2222, ["redis"], hostKey],
     ],
   );
+});
+
+const disk = (sizeGib: number, freeGib: number, type = "ext4"): string =>
+  `disk ${type} ${sizeGib * 2 ** 30} ${freeGib * 2 ** 30}`;
+const poolOf = (...outputs: string[]) =>
+  choosePool(outputs.map((output, index) => ({ ...parseDescription(output), name: `m${index + 1}` })));
+
+test("the pool fits the smallest machine, and leaves room for images", () => {
+  assert.is(poolOf(disk(80, 75), disk(20, 17, "xfs")).size, "8G");
+  assert.is(poolOf(disk(10, 7)).size, "2G");
+  assert.is(poolOf(disk(1000, 110)).size, "10G");
+  assert.is(poolOf(disk(4000, 3900)).size, "100G");
+});
+
+test("if one machine cannot have a pool, none gets one, and the cluster file says why", () => {
+  for (const [output, reason] of [
+    [disk(10, 6), "m2 has only 6G free"],
+    [disk(1000, 60), "m2 has only 60G free"],
+    [disk(80, 75, "zfs"), "m2 cannot preallocate"],
+    ["disk ext4 - -", "m2 does not report"],
+    [`${disk(80, 75)}\npool exists`, "m2 already has one"],
+    [`${disk(80, 75)}\npool-lacks loop devices`, "m2 lacks loop devices"],
+  ] as const) {
+    const pool = poolOf(disk(80, 75), output);
+    const machines = draftMachines(onLan(2));
+    const text = formatClusterFile({
+      name: "a",
+      identity: undefined,
+      jump: undefined,
+      machines,
+      pool,
+      packagesOf: () => [],
+    });
+    assert.match(text, reason);
+    assert.is(parseClusterFile(parseToml(text), "cluster.toml").pool, undefined);
+  }
+  assert.is(poolOf(disk(80, 75, "btrfs")).reason, "/var/lib is on btrfs already");
 });
 
 test("a machine that cannot run the application draws a warning", () => {

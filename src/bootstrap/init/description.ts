@@ -10,6 +10,16 @@ export interface InterfaceAddress {
   readonly hasDefaultRoute: boolean;
 }
 
+/** The file system of /var/lib, and what else determines whether it can hold a pool. */
+export interface Storage {
+  readonly fileSystem: string | undefined;
+  readonly sizeBytes: number;
+  readonly freeBytes: number;
+  readonly hasPool: boolean;
+  /** The missing requirements of a pool: `loop devices`. */
+  readonly lacks: readonly string[];
+}
+
 /** What a cluster file must say about a machine, beyond the operator's login. */
 export interface Description {
   readonly hostName: string;
@@ -23,6 +33,7 @@ export interface Description {
   /** The version of Podman that is installed, or that apt offers. */
   readonly podman: string | undefined;
   readonly runsDocker: boolean;
+  readonly storage: Storage;
 }
 
 /** Networks of containers and virtual machines end at the machine. */
@@ -39,6 +50,7 @@ export function parseDescription(output: string): Description {
     const isLocal = localInterface.test(device) && !hasDefaultRoute;
     return isIP(address) === 0 || isLocal ? [] : { address, network, hasDefaultRoute };
   });
+  const [, fileSystem, size = 0, free = 0] = /^(\S+) (\d+) (\d+)$/.exec(valuesOf("disk")[0] ?? "") ?? [];
   return {
     hostName: valuesOf("host-name")[0] ?? "",
     reachedAt: valuesOf("reached-at").find((address) => isIP(address) !== 0),
@@ -47,6 +59,13 @@ export function parseDescription(output: string): Description {
     packageManager: valuesOf("package-manager")[0],
     podman: /\d+\.\d+/.exec(valuesOf("podman")[0] ?? "")?.[0],
     runsDocker: valuesOf("docker").length > 0,
+    storage: {
+      fileSystem,
+      sizeBytes: Number(size),
+      freeBytes: Number(free),
+      hasPool: valuesOf("pool").length > 0,
+      lacks: valuesOf("pool-lacks"),
+    },
   };
 }
 

@@ -3,6 +3,7 @@ import { FlotillaError } from "../../util/error.ts";
 import { contains } from "../firewall.ts";
 import type { Login } from "../login.ts";
 import type { Description } from "./description.ts";
+import type { PoolChoice } from "./pool.ts";
 
 // Decides what the first cluster file says about the machines, and writes its text.
 
@@ -26,6 +27,7 @@ export interface Draft {
   readonly identity: string | undefined;
   readonly jump: string | undefined;
   readonly machines: readonly DraftMachine[];
+  readonly pool: PoolChoice;
   /** The packages that a machine needs for the application. */
   packagesOf(machine: Description): readonly string[];
 }
@@ -94,7 +96,7 @@ const setting = (key: string, value: Value | undefined): string[] =>
   value === undefined ? [] : [`${key} = ${formatValue(value)}`];
 
 /** The text of cluster.toml. What all machines have in common is written once. */
-export function formatClusterFile({ name, identity, jump, machines, packagesOf }: Draft): string {
+export function formatClusterFile({ name, identity, jump, machines, pool, packagesOf }: Draft): string {
   const lists = machines.map(packagesOf);
   const packages = (lists[0] ?? []).filter((one) => lists.every((list) => list.includes(one)));
   const { user, port } = machines[0] ?? {};
@@ -122,7 +124,10 @@ export function formatClusterFile({ name, identity, jump, machines, packagesOf }
     ...setting("packages", packages),
     "",
     "# A btrfs pool on every machine gives new services atomic snapshots, and a failover that copies no data.",
-    '# pool = { size = "20G" }',
+    "# Databases commit more slowly in it. It can grow later, but not shrink. See docs/guides/pool.md.",
+    ...(pool.size === null
+      ? [`# It is not set, because ${pool.reason}.`, '# pool = { size = "20G" }']
+      : [`pool = { size = "${pool.size}" }`]),
     "",
     "# The login to the machines. A user other than root needs passwordless sudo.",
     "[ssh]",

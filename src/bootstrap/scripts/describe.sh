@@ -23,3 +23,20 @@ done
 # The version that is installed, or else the one that apt would install.
 { podman --version || apt-cache policy podman | grep Candidate:; } 2>/dev/null | awk '{ print "podman", $NF }'
 ! systemctl -q is-active docker.service 2>/dev/null || echo 'docker active'
+
+can_install_btrfs() {
+  if command -v apt-cache >/dev/null; then
+    # A new machine has no package lists yet. Bootstrap then needs the distribution's packages anyway, for restic.
+    apt-cache show btrfs-progs || ! apt-cache show restic
+  else dnf -q --cacheonly list btrfs-progs
+  fi >/dev/null 2>&1
+}
+
+df -B1 --output=fstype,size,avail /var/lib 2>/dev/null | awk 'NR == 2 { print "disk", $1, $2, $3 }'
+for path in /var/lib/flotilla-pool.img '/etc/systemd/system/var-lib-flotilla\x2dpool.mount'; do
+  [ ! -e "$path" ] || echo 'pool exists'
+done
+grep -qw btrfs /proc/filesystems || modprobe -qn btrfs 2>/dev/null || echo 'pool-lacks a kernel with btrfs'
+[ -c /dev/loop-control ] || echo 'pool-lacks loop devices'
+command -v bash >/dev/null || echo 'pool-lacks bash'
+command -v btrfs >/dev/null || can_install_btrfs || echo 'pool-lacks a package source with btrfs-progs'

@@ -144,7 +144,9 @@ into the current directory, whose name becomes that of the cluster, and an
 example application into app/. If the directory has a Compose file, that is the
 application; if it builds images, the cluster's files are added to
 .dockerignore. No file is replaced. The first three machines become members, or
-only the first if there are fewer than three.`,
+only the first if there are fewer than three. If all machines support it,
+cluster.toml gives each a btrfs pool for the services' data, of up to half of
+the free space.`,
     )
     .action(async (hosts: string[], options: InitOptions, self: Command) => {
       const { runInit } = await import("../machines/init-run.ts");

@@ -6,6 +6,7 @@ import { composeApplication, exampleApplication, packagesOn } from "../../bootst
 import { clusterNameOf, type DraftMachine, formatClusterFile } from "../../bootstrap/init/draft.ts";
 import { createFiles, excludeFromImages, isTaken } from "../../bootstrap/init/files.ts";
 import { inspectForDraft } from "../../bootstrap/init/inspect.ts";
+import { choosePool, explainPool } from "../../bootstrap/init/pool.ts";
 import { isFromKeyFile } from "../../bootstrap/login.ts";
 import { defaultStateDirectory, openStateDirectory } from "../../bootstrap/state-dir.ts";
 import { composeFileNames } from "../../features/containers/decisions/compose/names.ts";
@@ -157,11 +158,13 @@ export async function runInit(
   const isKeyUsed =
     keyFile !== undefined &&
     machines.every(({ identity }) => isFromKeyFile(identity, resolvePath(".", keyFile)));
+  const pool = choosePool(machines);
   const text = formatClusterFile({
     name: file.name,
     identity: identityOf(isKeyUsed ? keyFile : global.sshIdentityFile),
     jump: file.jump,
     machines,
+    pool,
     packagesOf: (machine) => packagesOn(application, machine),
   });
   // A build that copies the whole directory would otherwise put the cluster's CA into an image.
@@ -182,12 +185,14 @@ export async function runInit(
     member: isMember,
     system,
   }));
-  output(options, { name: file.name, machines: listed, created, extended, next, warnings, failures }, () => [
+  const result = { name: file.name, machines: listed, pool, created, extended, next, warnings, failures };
+  output(options, result, () => [
     ...table(machines),
     "",
     `Created ${created.join(", ")}`,
     ...extended.map((path) => `Added the cluster's files to ${path}`),
     ...(compose === undefined ? [] : [`The application is the Compose project in ${compose}`]),
+    ...explainPool(pool),
     ...(machines.length < 3
       ? ["Failover needs three members; docs/guides/install.md shows how to add them later"]
       : []),

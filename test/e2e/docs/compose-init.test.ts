@@ -14,15 +14,18 @@ import {
 } from "../../tools/rig/podman.ts";
 import { rigAvailable } from "../../tools/rig/rig.ts";
 import { openBareRig } from "../../tools/story/bare.ts";
+import { poolPackages } from "../fixtures/pool.ts";
 
 // The tutorial's commands for a Compose project, on machines that have no container engine yet.
 
 skipFileIf(rigAvailable());
 await installPackages(console.log, [hostPodman]);
-const rig = await openBareRig(await buildRepository("trixie", podmanPackages), (options) =>
-  openContainerRig({ ...options, name: "test-compose-init" }),
+const rig = await openBareRig(
+  await buildRepository("trixie", [...podmanPackages, ...poolPackages]),
+  (options) => openContainerRig({ ...options, name: "test-compose-init" }),
 );
 useOwnPodmanStorage(rig);
+for (const machine of rig.machines) await machine.exec("apt-get", "update");
 
 const composeFile = `services:
   db:
@@ -51,6 +54,7 @@ test("a Compose project survives a power cut after init, bootstrap and apply", a
   await step("flotillactl apply .");
   await step("flotillactl ssh harbour-db redis-cli -p 6380 set greeting ahoy", "^OK");
   await step("flotillactl backup run harbour && flotillactl ready", "would survive");
+  await step("flotillactl data list harbour", "/flotilla-pool/harbour");
   await follow([{ at: "the power cut", action: "power-off", text: "harbour.service" }]);
   await step("flotillactl history harbour", "lease-bound");
   await step("flotillactl ssh harbour-db redis-cli -p 6380 get greeting", "^ahoy");

@@ -3,8 +3,9 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { openReader, stepsOfPage } from "../../tools/docs/reader.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";
+import { poolPackages } from "../fixtures/pool.ts";
 
-const rig = await openTestRig(import.meta.url, { machines: 3 });
+const rig = await openTestRig(import.meta.url, { machines: 3, packages: poolPackages });
 const reader = await openReader(rig);
 const refused = (text: string, expect: string, status = "1") =>
   reader.run({ at: "init", text, status, expect });

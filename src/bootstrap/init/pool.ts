@@ -1,0 +1,58 @@
+import { formatSize } from "../../core/unit/values.ts";
+import type { Storage } from "./description.ts";
+
+// Decides whether a new cluster gets a pool, and of which size.
+
+const GIB = 2 ** 30;
+const SIZE_GIB_MIN = 2;
+/** A pool can grow but not shrink, so it does not begin with half of a very large disk. */
+const SIZE_GIB_MAX = 100;
+/** For packages, images and logs. */
+const RESERVE_BYTES = 5 * GIB;
+/** Twice what bootstrap requires, because it installs packages first. */
+const RESERVE_FRACTION = 0.1;
+/** The file systems that can preallocate the pool's file. */
+const preallocating = ["ext4", "xfs", "btrfs", "f2fs", "overlay"];
+
+/** The value of `size` in cluster.toml, or why there is none. */
+export type PoolChoice =
+  | { readonly size: string; readonly reason: null }
+  | { readonly size: null; readonly reason: string };
+
+function sizeGibOn({ sizeBytes, freeBytes }: Storage): number {
+  const reserve = Math.max(freeBytes / 2, RESERVE_BYTES, sizeBytes * RESERVE_FRACTION);
+  return Math.floor((freeBytes - reserve) / GIB);
+}
+
+function obstacleOn(storage: Storage): string | undefined {
+  const { hasPool, lacks, fileSystem, freeBytes } = storage;
+  if (hasPool) return "already has one";
+  if (lacks.length > 0) return `lacks ${lacks.join(" and ")}`;
+  if (fileSystem === undefined) return "does not report the free space of /var/lib";
+  if (!preallocating.includes(fileSystem)) return `cannot preallocate a file in /var/lib (${fileSystem})`;
+  if (sizeGibOn(storage) < SIZE_GIB_MIN) return `has only ${formatSize(freeBytes)} free in /var/lib`;
+  return undefined;
+}
+
+/** All machines get the same pool or none, because each may have to hold the data of any service. */
+export function choosePool(machines: readonly { name: string; storage: Storage }[]): PoolChoice {
+  if (machines.every(({ storage }) => storage.fileSystem === "btrfs"))
+    return { size: null, reason: "/var/lib is on btrfs already" };
+  for (const { name, storage } of machines) {
+    const obstacle = obstacleOn(storage);
+    if (obstacle !== undefined) return { size: null, reason: `${name} ${obstacle}` };
+  }
+  const sizes = machines.map(({ storage }) => sizeGibOn(storage));
+  return { size: `${Math.min(SIZE_GIB_MAX, ...sizes)}G`, reason: null };
+}
+
+export const explainPool = ({ size, reason }: PoolChoice): string[] =>
+  size === null
+    ? [
+        `Bootstrap will create no pool, because ${reason}`,
+        "Data outside btrfs are copied with restic, which is slow for large databases; see docs/guides/pool.md",
+      ]
+    : [
+        `Bootstrap will reserve ${size} on each machine for the pool, which holds the services' data`,
+        "It makes snapshots and failovers fast, and database commits slower; see docs/guides/pool.md",
+      ];
