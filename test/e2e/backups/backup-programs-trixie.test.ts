@@ -14,12 +14,13 @@ const rig = await openTestRig(import.meta.url, {
 });
 const machine = rig.machines[0]!;
 
-test("backup-programs.test.ts also passes with restic 0.18 and PostgreSQL 17", async () => {
+test("backup-programs.test.ts and repository.test.ts also pass with restic 0.18 and PostgreSQL 17", async () => {
   assert.match(await machine.exec("restic", "version"), /^restic 0\.18\./);
   writeFileSync(`${rig.storage.directory}/output`, "");
   // It takes longer than one command on a machine may.
   const script = `PATH=/usr/lib/postgresql/17/bin:$PATH
-cd /checkout && node --import tsx test/e2e/backups/backup-programs.test.ts; echo "exit status $?"`;
+cd /checkout && node --import tsx test/e2e/backups/backup-programs.test.ts &&
+  node --import tsx test/e2e/backups/repository.test.ts; echo "exit status $?"`;
   await machine.exec(
     "systemd-run",
     "--expand-environment=no",

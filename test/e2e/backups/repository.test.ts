@@ -6,6 +6,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { programText, programWithInput } from "../../../src/features/datasets/scripts/program.ts";
 import { resticFunction } from "../../../src/template/filter.ts";
+import { shellScript } from "../../../src/util/shell-script.ts";
 import { missing, skipFileIf } from "../../needs.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 
@@ -101,6 +102,23 @@ test("the lock that the unit has left on another machine is removed at once", as
   assert.equal([locks(), latest()], [[], "second"]);
 });
 
+test("so is a lock that a power cut of the store has torn", () => {
+  shell(`head -c 150 /dev/zero >repository/locks/${"a".repeat(64)}`);
+  save("second");
+  assert.equal([locks(), latest()], [[], "second"]);
+});
+
+test("a damaged replica behind a link is set aside on its own disk", () => {
+  shell("mv repository disk; ln -s disk repository");
+  shell(
+    'bash -c "$1" bash damaged "$2"',
+    shellScript("features/datasets/scripts/directories.sh"),
+    repository,
+  );
+  assert.is(examine(), "empty");
+  assert.match(shell("ls repository/damaged-*"), "config");
+});
+
 test("a torn cache does not fail the backups after a reboot", () => {
   save("second");
   shell("rm lock*; find cache -type f -exec truncate -s 0 {} +");
@@ -136,6 +154,8 @@ test("the check finds each kind of damage", () => {
     "printf XXXX | dd conv=notrunc of=$(ls data/*/* | head -n 1)",
     "printf XXXX | dd conv=notrunc of=config",
     "rm $(ls data/*/* | head -n 1)",
+    "head -c 155 /dev/zero >config",
+    "rm snapshots/*",
     "rm index/*",
     "rm keys/*",
   ]) {

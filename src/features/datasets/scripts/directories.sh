@@ -62,7 +62,7 @@ delete() { # PATH STAY
   fi
   exec 9<&-
   [[ $path != *.dataset ]] || directory=$path unmount_directories
-  if [[ $path = *.copies || $path = *.copies.damaged-* ]]; then
+  if [[ $path = *.copies || $path = *.copies[./]damaged-* ]]; then
     for snapshot in "$path"/{,.}[0-9]*/data; do btrfs -q subvolume delete "$snapshot"; done
   fi
   rm -rf --one-file-system "$path"
@@ -74,7 +74,7 @@ case $1 in
     describe data "$directory"
     for path in "$directory".before-* "$directory".incoming-* "$directory.failed-restore"; do describe set-aside "$path"; done
     for path in "$directory.copies" "${3:-}"; do describe snapshots "$path"; done
-    for path in "$directory".copies.damaged-* "${3:-$directory}".damaged-*; do describe set-aside "$path"; done
+    for path in "${3:-$directory.copies}"{.,/}damaged-*; do describe set-aside "$path"; done
     # What the service left at its own paths before they were mounted.
     for mount in "${@:4}"; do
       for former in "$mount" "$mount.dataset"; do
@@ -92,10 +92,18 @@ case $1 in
   damaged)
     [ -d "$directory" ] || exit 0
     # The first has the longest history. Keeping all would let a faulty disk fill itself.
-    earlier=("$directory".damaged-*)
+    earlier=("$directory".damaged-* "$directory"/damaged-*)
     for path in "${earlier[@]:1}"; do ! is_plain "$path" || delete "$path" 0; done
-    mv -T "$directory" "$directory.damaged-$(date +%Y%m%dT%H%M%S)"
-    sync -d "$(dirname "$directory")"
+    aside=damaged-$(date +%Y%m%dT%H%M%S)
+    if is_plain "$directory"; then
+      mv -T "$directory" "$directory.$aside"
+      sync -d "$(dirname "$directory")"
+    else
+      # The administrator has put the replica on another disk, where its successor belongs too.
+      mkdir "$directory/$aside"
+      find "$directory/" -mindepth 1 -maxdepth 1 ! -name 'damaged-*' -exec mv -t "$directory/$aside" {} +
+      sync -f "$directory/"
+    fi
     ;;
   delete)
     is_plain "$3" || fail "$3 is a link or contains a mount point: delete it manually"

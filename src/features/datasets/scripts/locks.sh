@@ -21,6 +21,13 @@ has_reused_process() {
   return 1
 }
 
+# A power cut of the store can leave such a lock. It never becomes stale, and no process can take another beside it.
+are_corrupt() {
+  for lock; do
+    case $(query cat lock "$lock" --no-lock 2>&1) in *'invalid data returned'*) ;; *) return 1 ;; esac
+  done
+}
+
 # Removes the unit's own locks, and those that restic considers stale. A live prune whose lock is removed deletes later snapshots.
 remove_locks() (
   locks=$(query list locks --no-lock --quiet) || exit
@@ -32,7 +39,10 @@ remove_locks() (
   fi
   BACKUP_LIMIT=''
   # shellcheck disable=SC2086 # IDs are words
-  [ -z "$locks" ] || has_reused_process $locks || restic unlock --quiet
+  if [ -z "$locks" ]; then :
+  elif are_corrupt $locks && [ "$(query list locks --no-lock --quiet)" = "$locks" ]; then restic unlock --remove-all --quiet
+  else has_reused_process $locks || restic unlock --quiet
+  fi
 )
 
 # with_exclusive_lock ARGUMENT... runs restic, and sets $output. It returns 1 if another process has a lock, and exits on other errors.

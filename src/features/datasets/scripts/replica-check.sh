@@ -16,12 +16,19 @@ restic_examine() {
   # restic creates the key just before the configuration.
   [ -s config ] || [ -z "$(stored_files keys)" ] || sleep 5
   [ -e config ] || [ -n "$(stored_files keys snapshots)" ] || report empty
-  if [ ! -s config ] || [ -z "$(stored_files keys)" ]; then report "damaged: its configuration or key is missing"; fi
+  if [ "$(tr -d '\0' <config | wc -c)" -lt 32 ] || [ -z "$(stored_files keys)" ]; then report "damaged: its configuration or key is missing"; fi
+  has_latest_snapshot "$1" || report "damaged: its latest snapshot is missing"
   corrupt=$(stored_files keys snapshots index data | corrupt_files)
   [ -z "$corrupt" ] || report "damaged: $(echo "$corrupt" | sed 1q) is corrupt"
   [ -z "$password" ] || check_references
   [ -n "$(stored_files snapshots)" ] || report empty
 }
+
+# Nothing refers to a snapshot, so restic cannot miss one, and would restore an older one instead.
+has_latest_snapshot() (
+  enter_replica "$1"
+  [ ! -s .committed ] || stored_files snapshots | grep -qxFf .latest || stored_files snapshots | grep -qvxFf .committed
+)
 
 # Finds missing files. restic gets its own copy of the snapshots, because every backup forgets one.
 check_references() {
@@ -34,7 +41,7 @@ check_references() {
   if output=$(RESTIC_PASSWORD=$password restic --repo="$view" check --no-lock --no-cache 2>&1); then return; fi
   [ -z "$(echo "$indexes" | without "$(stored_files index)")" ] || fail backup-interrupted "the replica was pruned during its check"
   case $output in
-    *'repository contains errors'* | *'LoadIndex returned errors'* | *'config or key'*'is damaged'*)
+    *'repository contains errors'* | *'LoadIndex returned errors'* | *'config or key'*'is damaged'* | *'nonce is invalid'*)
       report "damaged: restic check found errors" ;;
     *) fail backup-failed "$(echo "$output" | tail -n 3)" ;;
   esac

@@ -2,7 +2,8 @@
 # Makes the restic repository on a standby survive a power cut. restic never syncs over SFTP, and a single torn index makes every
 # snapshot unreadable. Its files are immutable and named by their SHA-256, so none of this needs the password.
 #
-# In the repository, .committed lists the files that are known to be on the disk, and .retained keeps them during a prune.
+# In the repository, .committed lists the files that are known to be on the disk, and .latest the snapshots that were added last.
+# .retained keeps the committed files during a prune.
 
 # Prints those of the files on standard input whose contents do not match their names. A file that was deleted meanwhile is not one.
 corrupt_files() {
@@ -66,8 +67,11 @@ commit_replica() (
     fail backup-damaged "$1/$(echo "$corrupt" | sed 1q) on the standby is corrupt"
   fi
   case $2:$added in prune:* | *:snapshots/*) ;; *) fail backup-failed "the standby has lost the snapshot" ;; esac
+  # A forgotten snapshot must not return without its data.
+  [ "$2" != prune ] || sync -f .
   # Syncing the whole file system would also wait for the writes of other services.
   echo "$added" | sed 'p; s|/[^/]*$||' | sort -u | xargs sync -d config keys/* keys data ..
+  [ "$2" = prune ] || durable_write .latest echo "$(echo "$added" | grep ^snapshots/)"
   durable_write .committed echo "$files"
   rm -rf .retained
 )
