@@ -112,6 +112,9 @@ test.before.each(() => {
 
 test.after.each(async () => {
   for (const writer of writers) if (writer.kill("SIGKILL")) await once(writer, "exit");
+  await waitUntil(10_000, "their children have ended", () =>
+    readFileSync(`${hierarchy}/${tag}/cgroup.events`, "utf8").includes("populated 0"),
+  );
   for (const group of ["/service", "/other", ""]) rmdirSync(`${hierarchy}/${tag}${group}`);
   if (existsSync(`${root}/disk`)) shell("umount disk");
   for (const path of [root, `/run/${tag}-pause`]) rmSync(path, { recursive: true, force: true });
