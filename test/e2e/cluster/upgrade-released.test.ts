@@ -124,7 +124,7 @@ test("the old client saves a snapshot of the new format, and the datasets are st
   assert.match(await current("snapshot", "show", `${operator}/snapshot`), local);
   const datasets = await current("data", "list");
   assert.match(datasets, /local\.service\s+in-use\s+newest.*\/var\/lib\/local-data/);
-  assert.match(datasets, /notes\.service\s+in-use\s+newest.*\/var\/lib\/notes/);
+  assert.match(datasets, /notes\.service\s+in-use\s+newest.*\/var\/lib\/drafts\.dataset/);
 });
 
 test("an unchanged start leaves the service alone", async () => {

@@ -4,17 +4,21 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { formats } from "../../../src/core/format.ts";
 import { missing, skipFileIf } from "../../needs.ts";
+import { release050 } from "../../released/release.ts";
 import { openPodmanRig, useOwnPodmanStorage } from "../../tools/rig/podman.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import { type Machine, rigAvailable } from "../../tools/rig/rig.ts";
 import { openFormerRelease } from "../fixtures/former-release.ts";
 import { startOf } from "../fixtures/scene.ts";
 
-// The latest release runs containers whose images were loaded on m1 by hand. The cluster is upgraded, and later m2 joins.
+// Release 0.5.0, which pins nothing, runs containers whose images were loaded on m1 by hand. The cluster is upgraded, and later m2 joins.
 
 skipFileIf(rigAvailable() ?? missing("podman"));
-const { rig, operator, old, current, write, cluster } = await openFormerRelease(import.meta.url, [], () =>
-  openPodmanRig({ name: "test-images-upgrade", machines: 2, packages: ["busybox-static"] }),
+const { rig, operator, old, current, write, cluster } = await openFormerRelease(
+  import.meta.url,
+  [],
+  () => openPodmanRig({ name: "test-images-upgrade", machines: 2, packages: ["busybox-static"] }),
+  release050,
 );
 useOwnPodmanStorage(rig);
 process.env["DOCKER_HOST"] = `unix://${rig.directory}/no-docker.sock`;
