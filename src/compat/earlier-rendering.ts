@@ -4,6 +4,8 @@ import type { UnitArgument } from "../cli/arguments/unit-args.ts";
 import { type LocalUnit, readLocalUnit, readText } from "../cli/units/local-unit.ts";
 import { parseUnitFile } from "../core/unit/file.ts";
 import { type GivenFile, parseUnit, unitHash } from "../core/unit/unit.ts";
+import { projectOf, withoutMembership } from "../features/containers/decisions/compose/names.ts";
+import { isQuadlet } from "../features/containers/options.ts";
 import { composeScript } from "../features/containers/scripts/compose.ts";
 
 // An upgrade changes the shipped templates and units. A command that the user has not changed must neither fail nor restart a
@@ -21,6 +23,7 @@ export async function isEarlierRendering(
   if (local === inCluster) return false;
   const hash = hashOf(inCluster);
   if (hash === hashOf(local)) return false;
+  if (hash === hashOf(withoutMembership(local))) return true;
   if (local.split(marker(local))[1]?.includes(hash)) return true;
   return (await (earlier?.() ?? earlierVersions(`units/${name}`, local))).map(hashOf).includes(hash);
 }
@@ -63,6 +66,22 @@ export async function withEarlierScripts<T extends LocalUnit>(
   return isKnown ? { ...local, unit, files: local.files.map(revert) } : local;
 }
 
+/** A unit of a Compose project that release 0.6.0 deployed does not get the fields that name its project. */
+export function withEarlierMembership<T extends LocalUnit>(local: T, known: UnitView | undefined): T {
+  if (!known?.text || known.isDestroyed || !projectOf(known) || withoutMembership(known.text) !== known.text)
+    return local;
+  const revert = <F extends GivenFile>(file: F): F =>
+    isQuadlet(file.name) ? { ...file, text: withoutMembership(file.text) } : file;
+  const { name, text, attachments, warnings } = local.unit;
+  const unit = {
+    ...parseUnit(name, withoutMembership(text), local.source, attachments.map(revert)),
+    warnings,
+  };
+  return projectOf(unit) === projectOf(local.unit)
+    ? { ...local, unit, files: local.files.map(revert) }
+    : local;
+}
+
 /** The cluster's texts, by name, of those files that are shipped scripts of which it has a released version. */
 async function earlierScripts(
   files: readonly GivenFile[],
@@ -72,6 +91,7 @@ async function earlierScripts(
   for (const { name, text } of files) {
     const before = known.files?.find((file) => file.name === name)?.text ?? text;
     if (before === text) continue;
+    if (isQuadlet(name) && before === withoutMembership(text)) scripts.set(name, before);
     const versions =
       text === composeScript()
         ? (await (await import("./released-templates.ts")).readReleases()).map(composeScript)

@@ -188,6 +188,10 @@ export const unitView = z.strictObject({
   name: z.string(),
   hash: z.string().describe("the SHA-1 hash, as computed by fleet; empty for a destroyed unit"),
   description: z.string(),
+  compose: z
+    .strictObject({ project: z.string(), service: z.string().optional() })
+    .optional()
+    .describe("the Compose project to which the unit belongs, and the service that it runs"),
   type: z.string(),
   isGlobal: z.boolean(),
   isTemplate: z.boolean(),
@@ -298,6 +302,10 @@ export const moveAnswer = revisionAnswer.extend({
   units: z
     .array(z.string())
     .describe("all units that move; empty if the whole group is already on the machine"),
+  failing: z
+    .array(z.string())
+    .optional()
+    .describe("the other units of the group that were failing before the move"),
   leftBehind,
 });
 export const statusAnswer = z.strictObject({

@@ -144,6 +144,7 @@ function agreedUnit({ state, catalog }: View, name: string) {
     name,
     hash: record?.hash ?? "",
     description: unit?.description ?? "",
+    ...(unit?.compose && { compose: unit.compose }),
     type: unit?.type ?? name.slice(name.lastIndexOf(".") + 1),
     isGlobal: unit?.fleet.isGlobal ?? false,
     isTemplate: unit?.isTemplate ?? false,

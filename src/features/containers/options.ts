@@ -3,9 +3,11 @@ import { unescape as decodePath } from "node:querystring";
 import { parseUnitFile, serializeUnitFile, type UnitFile } from "../../core/unit/file.ts";
 import type { OptionHooks } from "../../core/unit/hooks.ts";
 import { type FlotillaOption, readOption } from "../../core/unit/option.ts";
+import { listOf, type ParseContext } from "../../core/unit/parse-context.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
 import type { Bundle } from "../artifacts/options.ts";
+import { dataDirectoryOf, isNamedAfter, type Membership, membershipOf } from "./decisions/compose/names.ts";
 
 /** A Quadlet file (podman-systemd.unit(5)), or a drop-in of one as `web.container.d/10-x.conf`. */
 export interface QuadletFile {
@@ -155,8 +157,34 @@ const options: readonly FlotillaOption[] = [
   },
 ];
 
+declare module "../../core/unit/unit.ts" {
+  interface Unit {
+    readonly compose?: Membership;
+    /** A container of a Compose project that can be reached from outside the project, or that mounts its dataset. */
+    readonly hasPortsOrData?: boolean;
+  }
+}
+
+function readMembership(ctx: ParseContext): Pick<Unit, "compose" | "hasPortsOrData"> {
+  const read = (key: string): string | undefined => listOf(ctx, "Unit", key).at(-1)?.value;
+  const [name, project] = [ctx.name.name, read("X-ComposeProject")];
+  const compose =
+    project !== undefined && isNamedAfter(project, name)
+      ? { project, service: read("X-ComposeService") }
+      : membershipOf({ name, description: read("Description") ?? "" });
+  if (!compose) return {};
+  const values = (key: string): string[] => listOf(ctx, "X-Container", key).map(({ value }) => value);
+  const hasPorts =
+    values("PublishPort").length > 0 || values("Network").some((one) => /^host$|\.container$/.test(one));
+  const hasData = ["Volume", "PodmanArgs"]
+    .flatMap(values)
+    .some((one) => one.includes(dataDirectoryOf(compose.project)));
+  return { compose, hasPortsOrData: hasPorts || hasData };
+}
+
 export const hooks: OptionHooks = {
   options,
+  readUnit: readMembership,
   bundle: {
     of: ({ flotilla }: Unit) => flotilla.image && bundleOf(flotilla.image),
     isMentioned: mentionsPin,

@@ -12,7 +12,8 @@ import {
 import { type LocalUnit, readDropIns, readLocalUnit, readText } from "../../../cli/units/local-unit.ts";
 import type { Warning } from "../../../cli/units/resolve.ts";
 import { isGlob } from "../../../cli/units/selection.ts";
-import { isEarlierRendering } from "../../../compat/earlier-rendering.ts";
+import { isEarlierRendering, withEarlierMembership } from "../../../compat/earlier-rendering.ts";
+import { parseUnitName } from "../../../core/unit/name.ts";
 import { findShippedDirectory } from "../../../template/find.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { isQuadlet, sourceOfGenerated } from "../../containers/options.ts";
@@ -264,7 +265,11 @@ export async function readUnits(
     ...[...byName.values()].map((unit) => read(tree, unit, false, units)),
     ...followers.map((unit) => read(tree, unit, true, units)),
   ]);
-  return { units: all, outdated, warnings };
+  const keep = (local: SourceUnit): SourceUnit => {
+    const { name } = local.unit;
+    return withEarlierMembership(local, units.get(parseUnitName(name).template ?? name));
+  };
+  return { units: isRerendering ? all : all.map(keep), outdated, warnings };
 }
 
 /** The directory determines the instances of a template only if it lists at least one. */

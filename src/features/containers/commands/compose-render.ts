@@ -126,7 +126,13 @@ async function warnOfFormerUnits({ name: project, files }: Conversion, output: s
   for (const name of existsSync(output) ? readdirSync(output) : []) {
     if (!isUnit(name) || !name.startsWith(`${project}-`) || files.some((file) => file.name === name))
       continue;
-    if ((await readText(join(output, name)))?.includes(` of Compose project ${project}\n`))
+    const text = (await readText(join(output, name))) ?? "";
+    // Release 0.6.0 wrote only the description.
+    if (
+      [`\nX-ComposeProject=${project}\n`, ` of Compose project ${project}\n`].some((line) =>
+        text.includes(line),
+      )
+    )
       tell(`Warning: ${join(output, name)} is no longer part of the project; delete it`);
   }
 }

@@ -4,7 +4,6 @@ import type { Dependency } from "./dependencies.ts";
 import { imageOf } from "./images.ts";
 import { type Project, readSource } from "./load.ts";
 import type { Mount } from "./mounts.ts";
-import { describeUnit } from "./names.ts";
 import { networkOwnerOf, writeNetworks, writePorts } from "./networks.ts";
 import { warnOfProxySettings } from "./proxy-labels.ts";
 import { warnOfResolver } from "./resolver.ts";
@@ -59,7 +58,7 @@ export function convertService(around: Surroundings, name: string, service: Valu
   const awaiting = dependencies.filter(({ on }) => on === name);
   const isAwaitedAs = (wanted: Dependency["condition"]) =>
     awaiting.some(({ condition }) => condition === wanted);
-  unit.add("Unit", "Description", describeUnit(project.name, `Service ${name}`));
+  unit.identify("Service", name);
   unit.add("Container", "Image", image);
   unit.add("Container", "ContainerName", container);
   const credentials = image.startsWith("localhost/") ? undefined : readSource(project, "auth.json", service);

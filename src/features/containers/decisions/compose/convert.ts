@@ -13,7 +13,7 @@ import {
   readSource,
 } from "./load.ts";
 import { readMounts, writableDirectories } from "./mounts.ts";
-import { dataDirectoryOf, describeUnit } from "./names.ts";
+import { dataDirectoryOf } from "./names.ts";
 import { convertNetwork } from "./networks.ts";
 import { type Archive, convertVolume } from "./storage.ts";
 import { type OutputFile, scriptOf, UnitWriter } from "./unit.ts";
@@ -150,7 +150,7 @@ function convertGroup(project: Project, containers: readonly Container[]): Outpu
   const extension = project.root.get("x-flotilla").check("x-flotilla");
   const unit = new UnitWriter(project.name, project.name);
   const hasData = containers.some(({ data }) => data);
-  unit.add("Unit", "Description", describeUnit(project.name));
+  unit.identify();
   unit.add("Service", "Type", "oneshot");
   unit.add("Service", "RemainAfterExit", "yes");
   const directory = dataDirectoryOf(project.name);

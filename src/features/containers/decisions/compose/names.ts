@@ -6,18 +6,33 @@ export const composeFileNames = ["compose.yaml", "compose.yml", "docker-compose.
 /** The dataset of a project, with all its volumes below it. */
 export const dataDirectoryOf = (project: string): string => `/var/lib/flotilla-compose/${project}`;
 
-/** The Description= of a project's unit. It is the only record of the project to which a unit belongs. */
-export const describeUnit = (project: string, part?: string): string =>
-  `${part === undefined ? "" : `${part} of `}Compose project ${project}`;
+export interface Membership {
+  readonly project: string;
+  /** Undefined for the project's own unit, and for its networks and volumes. */
+  readonly service?: string | undefined;
+}
 
-/** The project to which a unit belongs, if any. */
-export function projectOf({
-  name,
-  description,
-}: {
+interface Described {
   readonly name: string;
   readonly description: string;
-}): string | undefined {
-  const project = /^(?:\w+ \S+ of )?Compose project (\S+)$/.exec(description)?.[1];
-  return name === `${project}.service` || name.startsWith(`${project}-`) ? project : undefined;
+  readonly compose?: Membership | undefined;
 }
+
+/** Units and members of release 0.6.0 have only a description, whose wording is frozen here. */
+export function membershipOf({ name, description, compose }: Described): Membership | undefined {
+  if (compose) return compose;
+  const [, kind, key, project] = /^(?:(\w+) (\S+) of )?Compose project (\S+)$/.exec(description) ?? [];
+  if (project === undefined || !isNamedAfter(project, name)) return undefined;
+  return { project, ...(kind === "Service" && { service: key }) };
+}
+
+/** A user's copy of a unit under another name must not be pruned with the project. */
+export const isNamedAfter = (project: string, unit: string): boolean =>
+  unit === `${project}.service` || unit.startsWith(`${project}-`);
+
+/** The project to which a unit belongs, if any. */
+export const projectOf = (unit: Described): string | undefined => membershipOf(unit)?.project;
+
+/** The text of a unit or Quadlet file as release 0.6.0 wrote it. */
+export const withoutMembership = (text: string): string =>
+  text.replace(/^X-Compose(Project|Service)=.*\n/gm, "");

@@ -1,6 +1,5 @@
 import { parseAddress } from "../../../addresses/options.ts";
 import type { Project } from "./load.ts";
-import { describeUnit } from "./names.ts";
 import { literal, quote } from "./quoting.ts";
 import { type OutputFile, UnitWriter } from "./unit.ts";
 import { type Form, forms, type Value } from "./values.ts";
@@ -97,7 +96,7 @@ export function convertNetwork({ name: project, root }: Project, key: string): O
       .warn("joins only containers that happen to run on the same machine as the project");
   if (network.get("driver").oneOf("bridge", "overlay") === "overlay")
     network.get("driver").warn("is replaced by bridge, because the project runs on one machine");
-  unit.add("Unit", "Description", describeUnit(project, `Network ${key}`));
+  unit.identify("Network", key);
   unit.add("Network", "NetworkName", name);
   // For the addresses of its containers; see recall_addresses in compose.sh.
   unit.add("Service", "RuntimeDirectory", `flotilla-compose/@${name}`);

@@ -3,7 +3,7 @@ import { posix } from "node:path";
 import { quadletDirectory } from "../../options.ts";
 import { attempt, type Project } from "./load.ts";
 import { containerPath, isFile, isWithin, type Mount, mayBeFile, targetsOf, tidy } from "./mounts.ts";
-import { dataDirectoryOf, describeUnit } from "./names.ts";
+import { dataDirectoryOf } from "./names.ts";
 import { literal, quote } from "./quoting.ts";
 import { namesResolver, resolverAdvice } from "./resolver.ts";
 import { modeOf } from "./scalars.ts";
@@ -355,7 +355,7 @@ function readDriverVolume({ name: project, root }: Project, key: string): Driver
 export function convertVolume(project: Project, key: string): OutputFile[] {
   const { name, options } = readDriverVolume(project, key);
   const unit = new UnitWriter(project.name, `${project.name}-${key}`);
-  unit.add("Unit", "Description", describeUnit(project.name, `Volume ${key}`));
+  unit.identify("Volume", key);
   const settings = { VolumeName: name, Type: options.type, Device: options.device, Options: options.o };
   for (const [setting, value] of Object.entries(settings))
     unit.add("Volume", setting, value && literal(value));

@@ -46,6 +46,14 @@ export class UnitWriter {
     this.#lines.set(section, (this.#lines.get(section) ?? new Set<string>()).add(`${key}=${value}`));
   }
 
+  /** Says which part of the project this is. Older members would refuse a new option of [X-Flotilla], but ignore these. */
+  identify(...part: [] | [kind: "Service" | "Network" | "Volume", key: string]): void {
+    const [kind, key] = part;
+    this.add("Unit", "Description", `${kind ? `${kind} ${key} of ` : ""}Compose project ${this.#project}`);
+    this.add("Unit", "X-ComposeProject", this.#project);
+    if (kind === "Service") this.add("Unit", "X-ComposeService", key);
+  }
+
   /** Sets an option of `podman run`, with Quadlet's key for it if there is one and it can hold the value. */
   option(key: string | undefined, flag: string, value: string | undefined): void {
     if (value !== undefined) this.expandedOption(key, flag, literal(value));
