@@ -45,6 +45,7 @@ export const introducedIn = {
   "pinned-images": 11,
   "replica-checks": 12,
   "supplied-programs": 12,
+  "earlier-failures": 12,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

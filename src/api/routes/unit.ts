@@ -146,13 +146,19 @@ export const unitRoutes = [
         : requests.attemptMove({ unit: name, to: machine, acceptsDataLoss: acceptDataLoss }, key, attempt));
       if (!moved)
         return json(202, { step: leader.plannedMoves.stepOf(name) ?? "preparing the target machine" });
-      const { to, units } = moved;
+      const { to, units, failing } = moved;
       // A repeated request is answered after the units have left, so the source comes from the history.
       const left = units.flatMap((unit) => {
         const from = leading.leader.view.state.stays.get(unit)?.findLast((entry) => entry.machine !== to);
         return from ? directoriesLeft(leading, [unit], from.machine) : [];
       });
-      return { ...revisionOf(leading), machine: machineRefOf(leading, to), units, ...leftBehindField(left) };
+      return {
+        ...revisionOf(leading),
+        machine: machineRefOf(leading, to),
+        units,
+        ...(failing && { failing }),
+        ...leftBehindField(left),
+      };
     },
   }),
   route("POST /v1/status", "operate", {

@@ -96,11 +96,16 @@ export async function requestMove(
 /** Waits until every unit has its desired state. Throws if one of them ends up on another machine. */
 export async function arrive(
   session: Session,
-  { machine, units }: MoveAnswer,
+  { machine, units, failing = [] }: MoveAnswer,
   timeoutMs: number,
 ): Promise<void> {
   const strays: UnitView[] = [];
-  const known = await knownUnits(session.client, units);
+  const known = await knownUnits(
+    session.client,
+    units.filter((unit) => !failing.includes(unit)),
+  );
+  for (const unit of failing)
+    tell(`Warning: ${unit} was failing before the move, so its start is not checked`);
   for (const goal of ["launched", "loaded"] as const) {
     const names = known.filter(({ desired }) => (desired === "launched") === (goal === "launched"));
     await expectGoal(session, {

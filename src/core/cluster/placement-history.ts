@@ -43,6 +43,8 @@ interface Leaving {
    * Null if the unit was not launched.
    */
   readonly awayFrom: number | null;
+  /** The unit was in a crash loop when it left. */
+  readonly wasFailing?: true;
 }
 
 /**
@@ -143,6 +145,14 @@ export function recordRelease({ state, at }: ApplyContext, placement: Placement,
     if (!supports(state, "leaving-causes")) return { ...entry, left };
     return { ...entry, left: { ...left, cause: causeOfLeaving(state, placement, entry, proof) } };
   });
+}
+
+/** Must be called after `recordRelease`. */
+export function recordEarlierFailure(state: ClusterState, unit: string): void {
+  const history = state.stays.get(unit) ?? [];
+  const last = history.at(-1);
+  if (last?.left && supports(state, "earlier-failures"))
+    state.stays.set(unit, history.with(-1, { ...last, left: { ...last.left, wasFailing: true } }));
 }
 
 function causeOfLeaving(

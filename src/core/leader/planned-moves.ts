@@ -6,6 +6,7 @@ import { hooksOf } from "../feature.ts";
 import { leadershipLost } from "../raft/proposals.ts";
 import { isRunning } from "../reconcile/plan.ts";
 import { wantedOn } from "../reconcile/wanted.ts";
+import { closureOf } from "../schedule/catalog.ts";
 import { heldBy, type Move, planMove } from "../schedule/move.ts";
 import type { View } from "../schedule/view.ts";
 import { isWanted, movingTo } from "../schedule/wanted.ts";
@@ -13,6 +14,7 @@ import {
   describeFailedStart,
   holdsMs,
   isFailure,
+  type StatusCode,
   type StatusState,
   type UnitStatus,
   worstOf,
@@ -20,10 +22,12 @@ import {
 import { createBacklog } from "./backlog.ts";
 import type { LeaderContext } from "./context.ts";
 import { decideDeparture } from "./decisions/departure.ts";
+import { isDispensable } from "./decisions/sidecars.ts";
 import { statusOn } from "./decisions/status.ts";
 import type { Leader } from "./leader.ts";
 import { proposeUntilTaken } from "./propose.ts";
 import { agreeOn, createQueue, type Part } from "./queue.ts";
+import { awaitedBy } from "./start-order.ts";
 import { awaitChange, type Waiting } from "./watchers.ts";
 
 // A planned move of a group passes through these states:
@@ -38,6 +42,8 @@ import { awaitChange, type Waiting } from "./watchers.ts";
 
 /** How long the target may take to get the files, in milliseconds. */
 const PREPARE_MS_MAX = 15_000;
+
+const processFailures: readonly StatusCode[] = ["process-failed", "restarting", "crash-loop", "given-up"];
 
 /** Which loss a move may cause. `failover`: the service has failed, and may lose up to its MaxDataLoss=. */
 export type AllowedLoss = "none" | "failover" | "any";
@@ -65,6 +71,8 @@ interface Prepared {
   readonly running: readonly string[];
   /** Those of them that failed their health check, or could not be checked. The target is not to blame for that. */
   readonly unhealthy: readonly string[];
+  /** The units whose processes had failed, or kept failing. Neither they nor their dependants are verified. */
+  readonly failing: readonly string[];
   readonly consent: MoveConsent;
 }
 
@@ -129,6 +137,11 @@ export function createPlannedMoves(context: Leader): PlannedMoves {
       const unhealthy = running
         .filter(({ unit, machine }) => isFailure(statusOn(context.situation(), unit, machine, context)))
         .map(({ unit }) => unit);
+      const failing = held
+        .filter(({ unit, machine }) =>
+          processFailures.includes(statusOn(context.situation(), unit, machine, context).code),
+        )
+        .map(({ unit }) => unit);
       const consent: MoveConsent = {};
       for (const { prepareMove } of hooksOf("controller"))
         if (prepareMove)
@@ -140,7 +153,7 @@ export function createPlannedMoves(context: Leader): PlannedMoves {
       // The target may have been drained or filled during a long step.
       const reported = held.find(({ unit }) => steps.has(unit));
       if (reported) planMove(view, reported.unit, to, whyUnavailable);
-      return { move, running: names, unhealthy, consent };
+      return { move, running: names, unhealthy, failing, consent };
     }
     const where = view.state.machines.get(to)?.address ?? to;
     const why = outcome ?? `the unit files were not installed within ${PREPARE_MS_MAX / 1000} s`;
@@ -180,11 +193,16 @@ export function createPlannedMoves(context: Leader): PlannedMoves {
 
 async function verifyMove(context: Leader, prepared: Prepared, waiting: Waiting): Promise<void> {
   const { view, watchers } = context;
-  const { move, running, unhealthy } = prepared;
+  const { move, unhealthy, failing } = prepared;
   const { to, units } = move;
   const statusOf = (unit: string) =>
     statusOn(context.situation(), unit, to, unhealthy.includes(unit) ? undefined : context);
-  const progress = () => progressOf(view, statusOf, { to, units, running });
+  const awaited = (unit: string): string[] => [...view.catalog.requirements(unit), ...awaitedBy(view, unit)];
+  const sound = prepared.running.filter(
+    (unit) => !failing.some((other) => closureOf(unit, awaited).includes(other)),
+  );
+  const verified = (): string[] => sound.filter((unit) => !isDispensable(context.situation(), unit, to));
+  const progress = () => progressOf(view, statusOf, { to, units, running: verified() });
   for (const unit of units) view.arriving.set(unit, to);
   let now = progress();
   for (let next: MoveProgress | undefined = now; next !== undefined; ) {
@@ -193,7 +211,7 @@ async function verifyMove(context: Leader, prepared: Prepared, waiting: Waiting)
     next = await awaitChange(waiting, units, holdMs, () => (progress() === now ? undefined : progress()));
   }
   if (now === "failed" && !waiting.signal.aborted)
-    await revertMove(context, prepared, failureIn(statusOf, running));
+    await revertMove(context, prepared, failureIn(statusOf, verified()));
   for (const unit of units) view.arriving.delete(unit);
   watchers.touch(units);
 }
@@ -203,6 +221,8 @@ export interface Moved {
   readonly to: string;
   /** The units that move; empty: the whole group is there already. */
   readonly units: readonly string[];
+  /** The other units of the group that were failing before the move, if any. */
+  readonly failing?: readonly string[];
 }
 
 /** Moves the group of `unit`: prepares the target, has `agree` propose the move, then follows it. */
@@ -235,7 +255,8 @@ export async function moveGroup(
     const moved = await agree({ kind: "move", to: move.to, from: move.from, reason, ...prepared.consent });
     if (isJudged) plannedMoves.follow(prepared);
     else plannedMoves.leave(prepared);
-    return moved as Moved;
+    const failing = prepared.failing.filter((name) => name !== unit);
+    return { ...(moved as Moved), ...(failing.length > 0 && { failing }) };
   } catch (error) {
     plannedMoves.abandon(move);
     throw error;

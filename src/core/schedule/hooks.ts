@@ -65,6 +65,8 @@ interface PlacementRules {
   };
   /** Whether the leader must not move this group unless a user asks for it. */
   forbidsMove?(view: View, group: readonly string[]): boolean;
+  /** The services of which this unit is only a sidecar, unless another unit depends on it. */
+  sidecarOf?(view: View, unit: Unit): readonly string[] | undefined;
   /** The hint for a user whose move of this unit is refused. */
   moveHint?(unit: Unit): string | undefined;
 }

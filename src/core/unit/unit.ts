@@ -64,6 +64,7 @@ export interface Unit {
   /** Units that this socket, timer, path or automount starts; of a service, the sockets in Sockets=. */
   readonly triggers: readonly string[];
   readonly mount: Mount | undefined;
+  readonly isOneshot: boolean;
   /** Type=oneshot without RemainAfterExit=: it is done when it ends. */
   readonly runsOnce: boolean;
   /** A timer with Persistent=. */
@@ -142,6 +143,7 @@ function readUnit(name: string, text: string, source: string, attachments: reado
   const parts = hooks.flatMap((one) => one.partsOf?.(draft) ?? []);
   const requires = [...readRequirements(ctx), ...parts];
   warnOfSidekick(ctx, [...fleet.machineOf, ...requires]);
+  const isOneshot = unitName.type === "service" && lastOf(ctx, "Service", "Type")?.text === "oneshot";
   return {
     name,
     text,
@@ -159,7 +161,8 @@ function readUnit(name: string, text: string, source: string, attachments: reado
     requiredBy: readInstall(ctx, "RequiredBy"),
     triggers: readTriggers(ctx),
     mount,
-    runsOnce: unitName.type === "service" && runsOnce(ctx),
+    isOneshot,
+    runsOnce: isOneshot && !isSet(ctx, "Service", "RemainAfterExit"),
     isPersistent: unitName.type === "timer" && isSet(ctx, "Timer", "Persistent"),
     swapOn: readSwap(ctx),
     outsiders: readOutsiders(ctx),
@@ -172,9 +175,6 @@ function readUnit(name: string, text: string, source: string, attachments: reado
 }
 
 const none: readonly Attachment[] = [];
-
-const runsOnce = (ctx: ParseContext): boolean =>
-  lastOf(ctx, "Service", "Type")?.text === "oneshot" && !isSet(ctx, "Service", "RemainAfterExit");
 
 /** Whether the cluster generates this unit for another one. */
 export const isPart = (name: string): boolean => hooksOf("options").some((hooks) => hooks.isPart?.(name));

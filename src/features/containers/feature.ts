@@ -5,6 +5,7 @@ import type { Feature } from "../../core/feature.ts";
 export const containers: Feature = {
   name: "containers",
   options: () => import("./options.ts"),
+  decisions: () => import("./decisions/hooks.ts"),
   scripts: () => import("./scripts.ts"),
   routes: () => import("./routes.ts"),
   commands: [

@@ -2,6 +2,7 @@ import { type ApplyContext, decision, done, type Held } from "../../core/cluster
 import type { UnitOnMachine, WithReason, Wording } from "../../core/cluster/events.ts";
 import { FAILURES_MAX } from "../../core/cluster/failures.ts";
 import type { StateHooks } from "../../core/cluster/hooks.ts";
+import { recordEarlierFailure } from "../../core/cluster/placement-history.ts";
 import { heldChanged, isHeld } from "../../core/cluster/placements.ts";
 import type { Answer, ClusterState } from "../../core/cluster/state.ts";
 
@@ -98,7 +99,9 @@ export const hooks: StateHooks = {
   initial: () => ({ ailments: new Map() }),
   commands,
   wording,
-  released: ({ state }, { unit }) => {
+  released: ({ state }, { unit, generation }) => {
+    const failure = state.ailments.get(unit);
+    if (failure?.isRestarting && failure.generation === generation) recordEarlierFailure(state, unit);
     state.ailments.delete(unit);
   },
   noLongerGlobal: ({ state }, units) => {

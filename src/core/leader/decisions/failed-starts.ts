@@ -8,6 +8,7 @@ import { isUnverified, type View } from "../../schedule/view.ts";
 import { movingTo } from "../../schedule/wanted.ts";
 import { isPart } from "../../unit/unit.ts";
 import type { Verdict } from "../queue.ts";
+import { isDispensable, isLongRunning } from "./sidecars.ts";
 import type { Situation } from "./situation.ts";
 import { servingStatusOn, statusOn } from "./status.ts";
 
@@ -125,17 +126,35 @@ export function decideFailover(
   const tried = triedMachines(view.state.stays.get(unit) ?? []);
   if (!tried) return {};
   if (failure === undefined || failingSinceMs === undefined) return awaitsMount ? { againMs: POLL_MS } : {};
+  if (closureOf(unit, view.catalog.requirements).some((name) => wasFailing(view, name))) return {};
   const failingMs = nowMs - failingSinceMs;
   if (failingMs < FAILING_MS) return { againMs: FAILING_MS - failingMs };
   if (view.state.maintenance || !mayMove(now, unit, machine)) return { againMs: POLL_MS };
+  // A second try rarely helps, so it is not worth the outage of a service that runs.
+  const mayRepeat = failingMs >= SECOND_TRY_MS && !hasServingPeer(now, unit, machine);
   const targets = eligibleMachines(view, unit)
     .filter((id) => id !== machine && machines.get(id)?.phase === "ready")
-    .filter((id) => !tried.includes(id) || failingMs >= SECOND_TRY_MS)
+    .filter((id) => !tried.includes(id) || mayRepeat)
     .sort((a, b) => tried.lastIndexOf(a) - tried.lastIndexOf(b));
   if (targets.length === 0) return { againMs: POLL_MS };
   return {
     task: { targets, reason: `the failover continues, because ${unit} cannot start there: ${failure}` },
   };
+}
+
+/** Whether the unit was failing before its machine did, so that the new machine is not the cause. */
+function wasFailing({ state }: View, unit: string): boolean {
+  const origin = state.stays.get(unit)?.findLast(({ left }) => left && causeOf(left) !== "failed-start");
+  return origin?.left?.wasFailing === true;
+}
+
+/** The unit's own sidecars do not count, because they are of no use without it. */
+function hasServingPeer(now: Situation, unit: string, machine: string): boolean {
+  const { catalog } = now.view;
+  return catalog
+    .group(unit)
+    .filter((name) => isLongRunning(now.view, name) && !catalog.get(name)?.fleet.machineOf.includes(unit))
+    .some((name) => name !== unit && servingStatusOn(now, name, machine).state === "ready");
 }
 
 function mayMove(now: Situation, unit: string, machine: string): boolean {
@@ -155,6 +174,7 @@ function mayMove(now: Situation, unit: string, machine: string): boolean {
     servingStatusOn(now, name, machine).state === "ready";
   return (
     !group.some((name) => isBusy(name) || isServing(name)) &&
+    !isDispensable(now, unit, machine) &&
     !anyFeature((hooks) => hooks.forbidsMove?.(view, group))
   );
 }

@@ -3,6 +3,7 @@ import { chmodSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
 import { readReleases } from "../../../../src/compat/released-templates.ts";
+import { withoutMembership } from "../../../../src/features/containers/decisions/compose/names.ts";
 import { type QuadletFile, serviceOf, unitOfGenerated } from "../../../../src/features/containers/options.ts";
 import { composeScript } from "../../../../src/features/containers/scripts/compose.ts";
 import type { ServedCluster } from "../../../api/served.ts";
@@ -209,15 +210,63 @@ test("a container keeps the script of an earlier release until it changes", asyn
   assert.is(scriptOf("web"), composeScript());
 });
 
-test("a project renders as under 0.6.0, apart from its script", async ({ run, place }) => {
+test("a project renders as under 0.6.0, apart from its script and the fields that name it", async ({
+  run,
+  place,
+}) => {
   const archive = fileURLToPath(new URL("../../../released/7967a7f-compose-render.tar.gz", import.meta.url));
   execFileSync("tar", ["-xpf", archive, "--strip-components=1", "-C", place(".")]);
   await run(0, "render shop/compose.yaml -o now");
   const read = (directory: string) =>
     readdirSync(place(directory))
       .filter((name) => name !== "shop.prepare.sh")
-      .map((name) => [name, readFileSync(place(`${directory}/${name}`), "latin1")]);
+      .map((name) => [name, withoutMembership(readFileSync(place(`${directory}/${name}`), "latin1"))]);
   assert.equal(read("now"), read("rendered"));
+});
+
+test("a project that 0.6.0 deployed is recognized, and does not restart", async ({
+  write,
+  run,
+  units,
+  place,
+}) => {
+  const jobs = (scale: number) =>
+    write({ "shop/compose.yaml": project(`  job: { image: j, scale: ${scale} }\n`) });
+  jobs(2);
+  await run(0, "render shop/compose.yaml -o now");
+  for (const name of readdirSync(place("now")))
+    write({ [`former/${name}`]: withoutMembership(readFileSync(place(`now/${name}`), "utf8")) });
+  write({ "former/shop.prepare.sh": (await readReleases()).map(composeScript).find(Boolean) });
+  await run(0, "apply former");
+  const before = structuredClone(units);
+  for (const command of ["apply shop", "apply now", "submit now/shop.service now/shop-web.container"])
+    await run(0, command);
+  assert.equal(units, before);
+  jobs(3);
+  await run(0, "apply shop");
+  assert.is(units.get("shop-job@3.service").text, before.get("shop-job@.service").text);
+  await run(0, "stop shop");
+  assert.is(units.get("shop-web.service").desired, "loaded");
+  await run(0, "apply shop --rerender");
+  assert.match(units.get("shop-web.service").text, "X-ComposeProject=shop\nX-ComposeService=web\n");
+});
+
+test("move succeeds although a container had failed before", async ({ write, run, cluster }) => {
+  write({ "shop/compose.yaml": project("  side: { image: s }\n") });
+  await run(0, "apply shop");
+  const { machine } = cluster.replica.state.placements.get("shop-side.service");
+  for (const { results } of Object.values(cluster.machines)) results.set("start shop-side.service", "failed");
+  cluster.machines[machine].become("shop-side.service", "failed");
+  assert.match(await run(0, "move shop"), "shop-side.service was failing before the move");
+});
+
+test("membership does not depend on the description", async ({ write, run, units }) => {
+  write({ "shop/compose.yaml": project() });
+  await run(0, "render shop/compose.yaml -o out");
+  write({ "out/shop.service.d/name.conf": "[Unit]\nDescription=Our shop\n" });
+  assert.not.match(await run(0, "apply out"), "X-Compose");
+  await run(0, "stop shop");
+  assert.is(units.get("shop-web.service").desired, "loaded");
 });
 
 test("a read-only directory is created, unless that would restart a container", async ({
