@@ -13,6 +13,7 @@ import type { MachinesAnswer } from "../../api/contract/machine.ts";
 import type { MemberView } from "../../api/contract/member.ts";
 import { describeProblem, needsAttention, type Problem } from "../../api/contract/problem.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
+import { projectsAmong, servicesAmong } from "../../features/containers/decisions/compose/names.ts";
 import { findContext, readContexts, writeContexts } from "../connection/contexts.ts";
 import { exitCodes } from "../exit.ts";
 import { callMachine } from "../machines/names.ts";
@@ -78,11 +79,22 @@ export interface ClusterStatus {
   /** Counts the units that should run. */
   readonly units: Count;
   readonly replicas: readonly ReplicaSet[];
+  /** Absent if no Compose project is launched. */
+  readonly projects?: readonly ProjectStatus[];
   readonly isHealthy: boolean;
   /** The problems as data, in the same order. */
   readonly findings: readonly Problem[];
   /** One sentence for each problem. */
   readonly problems: readonly string[];
+}
+
+interface ProjectStatus {
+  readonly name: string;
+  /** The machine of its group. */
+  readonly machine: UnitView["machine"];
+  /** The services that should run, and those of them that are not healthy. */
+  readonly services: readonly string[];
+  readonly unhealthy: readonly string[];
 }
 
 interface Count {
@@ -109,12 +121,19 @@ export function statusOf(
   const leader = members.find(({ role }) => role === "leader")?.id ?? null;
   const cluster = { leader, members, machines, units, volumes };
   const findings = findProblems(cluster);
+  const projects = projectsAmong(units.filter(isLaunched)).map(({ name, services, units: own }) => ({
+    name,
+    machine: units.find((unit) => unit.name === `${name}.service`)?.machine ?? null,
+    services,
+    unhealthy: servicesAmong(own.filter((unit) => !isHealthy(unit))),
+  }));
   return {
     leader,
     members: count(members, ({ status }) => status === "up"),
     machines: count(machines, ({ status }) => status === "ready"),
     units: count(units.filter(isLaunched), isHealthy),
     replicas: [...countReplicas(units).values()],
+    ...(projects.length > 0 && { projects }),
     isHealthy: !findings.some(needsAttention),
     problems: findings.map((problem) => asInLists(problem, cluster) ?? describeProblem(problem)),
     findings,
@@ -149,6 +168,7 @@ export function formatStatus({
   machines,
   units,
   replicas,
+  projects = [],
   problems,
 }: ClusterStatus): string[] {
   const of = ({ good, all }: Count) => `${good} of ${all}`;
@@ -159,9 +179,16 @@ export function formatStatus({
     ...replicas.map(
       ({ template, healthy, desired }) => `replicas  ${healthy} of ${desired} healthy: ${template}`,
     ),
+    ...projects.map(formatProject),
     ...problems.slice(0, LINES_MAX).map((problem) => `  ${problem}`),
     ...(problems.length > LINES_MAX
       ? [`  and ${problems.length - LINES_MAX} more; use --json to list all`]
       : []),
   ];
+}
+
+function formatProject({ name, machine, services, unhealthy }: ProjectStatus): string {
+  const place = machine ? (machine.name ?? machine.address) : "no machine";
+  const which = unhealthy.length > 0 ? `not ${unhealthy.join(", ")}` : services.join(", ");
+  return `project   ${name} on ${place}, ${services.length - unhealthy.length} of ${services.length} services healthy (${which || "none is launched"})`;
 }

@@ -3,6 +3,7 @@ import type { BodyOf } from "../../api/client/client.ts";
 import type { LeftBehind } from "../../api/contract/common.ts";
 import type { MoveAnswer, MoveProgress, UnitView } from "../../api/contract/unit.ts";
 import { failureOfMove, whyTakenBack } from "../../core/cluster/placement-history.ts";
+import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";
 import { FlotillaError } from "../../util/error.ts";
 import {
   addWaitOptions,
@@ -130,7 +131,15 @@ export async function arrive(
   const unit = failure?.unit ?? stray.name;
   const lines = [
     `unit ${unit} failed to start on ${callMachine(machine)} and is now on ${callMachine(stray.machine)}`,
-    ...(failure ? [failure.why, ...(await journalTailOf(session, unit, machine.id))] : []),
+    ...(failure
+      ? [
+          inTermsOf(
+            known.find(({ name }) => name === unit),
+            failure.why,
+          ),
+          ...(await journalTailOf(session, unit, machine.id)),
+        ]
+      : []),
   ];
   const hint = `to see its log, run flotillactl ssh ${machine.address} journalctl --unit=${unit}`;
   throw new FlotillaError("move-failed", lines.join("\n  "), { hint });
@@ -138,7 +147,7 @@ export async function arrive(
 
 export function define(command: Command): void {
   command
-    .argument("<unit>", "unit name")
+    .argument("<unit>", "unit name, or the name of a Compose project")
     .argument(
       "[machine]",
       "target machine: name, address, ID or ID prefix (default: chosen by the scheduler)",

@@ -1,6 +1,7 @@
 import { statusOn } from "../../api/contract/health.ts";
 import type { Reason, UnitView } from "../../api/contract/unit.ts";
 import { describeFailedStart } from "../../core/unit/status.ts";
+import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";
 import { adviceOn } from "../../features/volumes/commands/advice.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { callMachine } from "../machines/names.ts";
@@ -140,7 +141,7 @@ function describe({ name, unit, goal, verdict }: UnitFailure, timeoutMs: number)
       const { machine, load, active, sub } = verdict.on;
       const status = statusOn(unit, verdict.on);
       if (["unhealthy", "check-unable", "port-taken", "port-unreachable"].includes(status.code))
-        return `unit ${name} ${describeFailedStart(status, callMachine(machine))}${reasonLines(unit)}`;
+        return `unit ${name} ${inTermsOf(unit, describeFailedStart(status, callMachine(machine)))}${reasonLines(unit)}`;
       const state = load === "loaded" ? `${active}/${sub}` : load;
       const detail = state === "failed/failed" ? "" : ` (systemd state: ${state})`;
       return `unit ${name} failed on ${callMachine(machine)}${detail}${reasonLines(unit)}`;
@@ -165,7 +166,7 @@ function describe({ name, unit, goal, verdict }: UnitFailure, timeoutMs: number)
 }
 
 function reasonLines(unit: UnitView | undefined): string {
-  return (unit?.reasons ?? []).map((reason) => `\n  ${describeReason(reason)}`).join("");
+  return (unit?.reasons ?? []).map((reason) => `\n  ${inTermsOf(unit, describeReason(reason))}`).join("");
 }
 
 /** `f1ee1000...: Conflicts: app-hellodb@1.service runs there`; `w1 (f1ee1000...): ...` if the machine has a name. */

@@ -1,6 +1,7 @@
 import type { Client } from "../../api/client/client.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { matchGlob } from "../../core/unit/glob.ts";
+import { membershipOf } from "../../features/containers/decisions/compose/names.ts";
 import { isDerived } from "../../features/datasets/options/data.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { mostSimilar } from "../../util/similar.ts";
@@ -71,6 +72,11 @@ async function unknownError(client: Client, names: readonly string[]): Promise<F
 /** A hint with the name that was probably meant. */
 export async function hintFor(client: Client, name: string): Promise<string | undefined> {
   const { units } = await client.units();
+  const services = units.filter((unit) => {
+    const service = membershipOf(unit)?.service;
+    return service !== undefined && `${service}.service` === name && !unit.isTemplate && !unit.isDestroyed;
+  });
+  if (services.length > 0) return `did you mean ${services.map((unit) => unit.name).join(" or ")}?`;
   const similar = similarUnit(
     name,
     units.map((unit) => unit.name),

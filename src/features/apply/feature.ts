@@ -9,7 +9,7 @@ export const apply: Feature = {
       name: "apply",
       group: "units",
       before: "start",
-      summary: "deploy a directory of units to the cluster",
+      summary: "deploy a Compose project or a directory of units",
       examples: ["units.d --dry-run", "units.d", "units.d --prune --yes"],
       roles: ["options", "state"],
       load: () => import("./commands/apply.ts"),

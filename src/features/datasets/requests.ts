@@ -23,6 +23,7 @@ import { parseUnitName } from "../../core/unit/name.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { isBelow, normalizePath } from "../../core/unit/values.ts";
 import { FlotillaError } from "../../util/error.ts";
+import { inTermsOf } from "../containers/decisions/compose/hints.ts";
 import { instancesOf } from "../replica-sets/options.ts";
 import { noteBeforeDestroy } from "./controller/hooks.ts";
 import {
@@ -362,6 +363,8 @@ function remedyFor(
 ): string {
   const { kind, text, target = "" } = directory;
   if (kind === "data") return remedyForUnsaved(catalog, unit.name, text);
+  if (unit.compose)
+    return "use a named volume or a relative directory under volumes, which are replicated; if the service only reads it, add :ro";
   if (kind === "volume" || kind === "container") {
     // StateDirectory= would give the files back to root, whichever user the container has.
     const path = `/var/lib/${unit.name.replace(/\.service$/, "")}${target.replace(/[^\w.]+/g, "-")}`;
@@ -396,7 +399,7 @@ function warningsOfDelay(view: View, { name }: Unit): UnitWarning[] {
   const [delayMs, limitMs] = [failoverDelayMs(view, name), maxDataLossMs(view, name)];
   if (limitMs === 0 || delayMs < limitMs) return [];
   const message = `the failover delay of ${delayMs / 1000} s is not shorter than the data loss limit of ${limitMs / 1000} s, so a failover will wait for flotillactl data accept-loss; lower FailoverDelay= or raise MaxDataLoss=`;
-  return [{ line: 1, message }];
+  return [{ line: 1, message: inTermsOf(view.catalog.get(name), message) }];
 }
 
 declare module "../../core/leader/requests/submit.ts" {

@@ -10,6 +10,7 @@ import { openSession } from "../../cli/session.ts";
 import { journalTailOf } from "../../cli/units/failures.ts";
 import { matchesUnit, selectUnit } from "../../cli/units/selection.ts";
 import { formatTimeSpan } from "../../core/unit/values.ts";
+import { withComposeKeys } from "../containers/decisions/compose/hints.ts";
 import { formatBackup, formatVerified } from "../datasets/commands/backup-age.ts";
 import type { BackupView } from "../datasets/routes/backup-view.ts";
 import { templateOfPrimaryUnit } from "../replica-sets/options.ts";
@@ -138,10 +139,10 @@ export function describeReady(answer: ReadyAnswer, nowMs: number): string[] {
     byName.compare(shortName(a.machine), shortName(b.machine)),
   );
   const all = [...machines.flatMap(({ groups }) => groups), ...waiting, ...failing];
-  const groups = new Map(all.map(({ units }) => [units[0] ?? "", formatGroup(units)]));
+  const groups = new Map(all.map((group) => [group.units[0] ?? "", formatGroup(group)]));
   const lost = lostIn(answer);
   const names = [...groups].flatMap(([first, name]) =>
-    lost.has(first) ? [name.includes(",") ? `(${name})` : name] : [],
+    lost.has(first) ? [name.includes(",") && !name.endsWith(")") ? `(${name})` : name] : [],
   );
   const isPartial = machines.some((machine) => machine.groups.some(({ unchecked }) => unchecked?.length));
   const empty = machines.filter((machine) => machine.groups.length === 0 && machine.stops.length === 0);
@@ -150,12 +151,12 @@ export function describeReady(answer: ReadyAnswer, nowMs: number): string[] {
     ...otherProblems(answer).map(
       (problem) => `${problem.severity === "critical" ? "Critical" : "Warning"}: ${describeProblem(problem)}`,
     ),
-    ...waiting.flatMap(({ units, reasons }) => [
-      `${formatGroup(units)} is not running on any machine; run flotillactl why ${units[0]}`,
-      ...indented(foldReasons(reasons), 1),
+    ...waiting.flatMap((group) => [
+      `${formatGroup(group)} is not running on any machine; run flotillactl why ${group.projects?.[0]?.units.at(-1) ?? group.units[0]}`,
+      ...indented(foldReasons(group.reasons), 1).map(termsOf(group)),
     ]),
-    ...failing.flatMap(({ units, unit, machine, problem }) => [
-      `${formatGroup(units)} is failing; run flotillactl why ${unit}`,
+    ...failing.flatMap(({ unit, machine, problem, ...group }) => [
+      `${formatGroup(group)} is failing; run flotillactl why ${unit}`,
       `  ${shortName(machine)}: ${problem}`,
     ]),
     ...lateBackups.map(({ unit, by, at }) => {
@@ -199,8 +200,25 @@ function summarize({ machines }: ReadyAnswer, total: number, lost: readonly stri
   return `${total === 1 ? "The only service would survive" : `All ${total} services would survive`} ${what}`;
 }
 
-/** `app-redis.service with mnt-data.mount` */
-function formatGroup(units: readonly string[]): string {
+type Group = Pick<GroupLossView, "units" | "projects">;
+
+const termsOf =
+  ({ projects }: Group) =>
+  (line: string): string =>
+    projects ? withComposeKeys(line) : line;
+
+/** `app-redis.service with mnt-data.mount`, or `project shop (db, web)` */
+function formatGroup({ units, projects }: Group): string {
+  if (projects) {
+    const titles = projects.map(
+      ({ name, services }) =>
+        `project ${name}${services.length > 0 ? ` (${someOf(services, NAMED_MAX)})` : ""}`,
+    );
+    const rest = units.filter(
+      (unit) => !unit.startsWith("flotilla-") && !projects.some((project) => project.units.includes(unit)),
+    );
+    return `${titles.join(" and ")}${rest.length > 0 ? ` with ${someOf(rest)}` : ""}`;
+  }
   const services = units.filter((unit) => unit.endsWith(".service"));
   const others = units.filter((unit) => !services.includes(unit));
   if (services.length === 0 || others.length === 0) return someOf(units);
@@ -242,9 +260,9 @@ function describeLoss({
             ...unchecked.map((need) => `    not checked on ${shortName(target)}: ${need}`),
           ]),
         ),
-        ...going.flatMap(({ units, takeoverMs }) =>
+        ...going.flatMap(({ takeoverMs, ...group }) =>
           takeoverMs
-            ? `    FailoverDelay= makes ${formatGroup(units)} wait about ${Math.ceil(takeoverMs / 1000)} s`
+            ? `    ${termsOf(group)("FailoverDelay=")} makes ${formatGroup(group)} wait about ${Math.ceil(takeoverMs / 1000)} s`
             : [],
         ),
         ...going.flatMap(describeData),
@@ -261,10 +279,10 @@ function describeLoss({
 
 /** A start time is reported only above this threshold. */
 const LONG_START_MS = 1_000;
-const formatArrival = ({ units, startMs }: GroupLossView): string =>
+const formatArrival = ({ startMs, ...group }: GroupLossView): string =>
   startMs === null || startMs < LONG_START_MS
-    ? formatGroup(units)
-    : `${formatGroup(units)} (plus ${formatTimeSpan(startMs)} to start)`;
+    ? formatGroup(group)
+    : `${formatGroup(group)} (plus ${formatTimeSpan(startMs)} to start)`;
 
 const indented = (lines: readonly string[], depth: number) =>
   lines.map((line) => `${"  ".repeat(depth)}${line}`);
@@ -274,15 +292,15 @@ const promotedSet = ({ units, survives }: GroupLossView): string | undefined =>
   survives ? units.map(templateOfPrimaryUnit).find((template) => template !== undefined) : undefined;
 
 function describeUnplaced(group: GroupLossView, isLeaderless: boolean): string[] {
-  const { units, reasons, replicas } = group;
+  const { reasons, replicas } = group;
   if (promotedSet(group)) return [`  ${promotedSet(group)} fails over to a standby without losing a write`];
   if (
     replicas?.left &&
     !reasons.some(({ machine, constraint }) => machine === null && constraint === "PrimaryHook=")
   )
-    return [`  ${replicas.left} of ${replicas.desired} replicas remain without ${formatGroup(units)}`];
-  const why = reasons.length > 0 ? foldReasons(reasons) : ["there is no other machine"];
-  return [`  no failover target: ${formatGroup(units)}`, ...(isLeaderless ? [] : indented(why, 2))];
+    return [`  ${replicas.left} of ${replicas.desired} replicas remain without ${formatGroup(group)}`];
+  const why = reasons.length > 0 ? foldReasons(reasons).map(termsOf(group)) : ["there is no other machine"];
+  return [`  no failover target: ${formatGroup(group)}`, ...(isLeaderless ? [] : indented(why, 2))];
 }
 
 const describeData = ({ data }: GroupLossView): string[] =>

@@ -34,6 +34,7 @@ import type { View } from "../../core/schedule/view.ts";
 import { isWanted } from "../../core/schedule/wanted.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { FlotillaError } from "../../util/error.ts";
+import { projectsAmong } from "../containers/decisions/compose/names.ts";
 import { type DataLoss, dataLossesOf, isAcceptableLoss } from "../datasets/decisions/data-loss.ts";
 import { dataRefusals } from "../datasets/decisions/placement.ts";
 import { whyUnchecked } from "../datasets/decisions/replica-checks.ts";
@@ -202,6 +203,7 @@ function viewLoss(
     votes,
     groups: groups.map((group) => ({
       ...view(group),
+      ...projectsIn(leading.leader.view, group.units),
       ...(group.takeoverMs && group.takeoverMs > takeoverMs + 1
         ? { takeoverMs: Math.round(group.takeoverMs) }
         : {}),
@@ -209,6 +211,12 @@ function viewLoss(
     })),
     stops: isLeaderless ? exclusiveElsewhere(leading.leader.view.state, machine.id) : [],
   };
+}
+
+function projectsIn({ catalog }: View, group: readonly string[]): Pick<GroupLossView, "projects"> {
+  const found = projectsAmong(group.flatMap((name) => catalog.get(name) ?? []));
+  if (found.length === 0) return {};
+  return { projects: found.map((project) => ({ ...project, units: project.units.map(({ name }) => name) })) };
 }
 
 const refusalOf = (constraint: string, message: string) => ({ machine: null, constraint, message });
@@ -273,7 +281,7 @@ function waitingGroups({ leader }: Leading): ReadyAnswer["waiting"] {
     const units = group.filter(isWaiting);
     const reasons = units.flatMap((unit) => leader.placer.refusals(unit));
     const unique = new Map(reasons.map((reason) => [JSON.stringify(reason), nameReason(state, reason)]));
-    return { units, reasons: [...unique.values()] };
+    return { units, ...projectsIn(leader.view, units), reasons: [...unique.values()] };
   });
 }
 
@@ -308,6 +316,7 @@ function failingGroups(leading: Leading, problems: readonly Problem[]): ReadyAns
     const reason = rest?.kind === "given-up" ? rest.reason : detail;
     byGroup.set(group, {
       units: group.filter((one) => state.placements.has(one) || catalog.globals.has(one)),
+      ...projectsIn(leading.leader.view, group),
       unit,
       machine: machineRefOf(leading, machine.id),
       problem: reason || (kind === "unit-stopped" ? "the unit is not running" : "the unit failed"),
@@ -345,7 +354,13 @@ const dataLoss = z.discriminatedUnion("kind", [
   }),
 ]);
 
+const projects = z
+  .array(z.strictObject({ name: z.string(), services: z.array(z.string()), units: z.array(unitName) }))
+  .optional()
+  .describe("the Compose projects to which units of the group belong");
+
 const groupLoss = z.strictObject({
+  projects,
   units: z.array(unitName).describe("the units of one group that are currently on the machine"),
   survives: z
     .boolean()
@@ -424,11 +439,17 @@ export const readyAnswer = z.strictObject({
     .array(machineRef)
     .describe("failover targets that did not respond to the check of start requirements"),
   waiting: z
-    .array(z.strictObject({ units: z.array(unitName), reasons: z.array(reason) }))
+    .array(z.strictObject({ units: z.array(unitName), projects, reasons: z.array(reason) }))
     .describe("launched groups that are not placed on any machine"),
   failing: z
     .array(
-      z.strictObject({ units: z.array(unitName), unit: unitName, machine: machineRef, problem: z.string() }),
+      z.strictObject({
+        units: z.array(unitName),
+        projects,
+        unit: unitName,
+        machine: machineRef,
+        problem: z.string(),
+      }),
     )
     .describe(
       "launched groups with a unit that is failing, unhealthy or no longer retried, regardless of any failover",

@@ -20,6 +20,7 @@ import { describeFailedStart, holdsMs, isFailure, statusWith, worstOf } from "..
 import { parseUnit, type Unit } from "../../core/unit/unit.ts";
 import { sleep } from "../../util/clock.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
+import { inTermsOf } from "../containers/decisions/compose/hints.ts";
 import {
   type Advance,
   type Condition,
@@ -54,7 +55,7 @@ function findingOn(leader: LeaderContext & Checks, unit: string, machine: string
   const why =
     status.code === "process-failed" || status.code === "restarting"
       ? `${unit} failed on ${address}: systemd reports load=${load}, active=${active}, sub=${sub}`
-      : `${unit} ${describeFailedStart(status, address)}`;
+      : `${unit} ${inTermsOf(view.catalog.get(unit), describeFailedStart(status, address))}`;
   return { ...status, why };
 }
 

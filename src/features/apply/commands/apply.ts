@@ -1,8 +1,11 @@
 import { type Command, Option } from "commander";
+import { isHealthy, isLaunched } from "../../../api/contract/health.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
 import { atLeast, timeoutMsOf } from "../../../cli/arguments/change-options.ts";
 import { exitCodeOf, exitCodes, tellOnInterrupt } from "../../../cli/exit.ts";
 import {
   muffle,
+  printLines,
   printWithDifferences,
   requireConsent,
   tell,
@@ -12,9 +15,11 @@ import { openSession, type Session } from "../../../cli/session.ts";
 import { canRoll } from "../../../compat/commands/earlier-members.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { deliverArtifacts } from "../../artifacts/commands/deliver.ts";
+import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
 import { tellFindings } from "../../replica-sets/commands/replica-set.ts";
 import { followRollout, rolloutsOver } from "../../rollouts/commands/follow.ts";
 import { isDifferent } from "./describe.ts";
+import { describeEndpoints } from "./endpoints.ts";
 import { execute } from "./execute.ts";
 import type { Plan } from "./plan.ts";
 import { driftOf, repair } from "./repair.ts";
@@ -70,7 +75,7 @@ async function apply(directory: string, options: Options, command: Command): Pro
   await deliverArtifacts(
     session,
     units.map((local) => ({ name: local.unit.name, known: known.get(local.unit.name), local })),
-  );
+  ).catch(rethrowFor(units));
   await tryEach([
     () => {
       const work = execute(session, plan, stages, timeoutMs, warnings);
@@ -82,6 +87,28 @@ async function apply(directory: string, options: Options, command: Command): Pro
     () => reach(session, down, "launched", timeoutMs),
     () => tellFindings(session, [...plan.prerequisites, ...plan.changes]),
   ]);
+  await clearRollbacks(session, found);
+  if (found.isProject)
+    printLines(
+      await describeEndpoints(
+        session.client,
+        units.map(({ unit }) => unit),
+      ),
+    );
+}
+
+/** A rollback is no longer a problem once the directory has the revision that runs. A request for the same state ends it. */
+async function clearRollbacks({ client }: Session, { units, known }: Survey): Promise<void> {
+  const hashes = new Map(units.map(({ unit }) => [unit.name, unit.hash]));
+  const isReverted = ({ name, hash, undone }: UnitView): boolean =>
+    undone !== undefined && hashes.get(name) === hash;
+  const candidates = known.filter(isReverted).map(({ name }) => name);
+  if (candidates.length === 0) return;
+  // The request would start a unit that has failed or was stopped meanwhile.
+  const names = (await client.units({ names: candidates })).units
+    .filter((unit) => isReverted(unit) && isLaunched(unit) && isHealthy(unit) && !unit.runsOnce)
+    .map(({ name }) => name);
+  if (names.length > 0) await client.desire({ names, desired: "launched" });
 }
 
 /** Waits for the rollouts that an earlier command began, because they still change the units. Returns whether there were any. */
@@ -136,7 +163,7 @@ export function define(command: Command): void {
   addReadOptions(command)
     .argument(
       "<directory>",
-      "directory of unit files, drop-ins, attached files and unit templates (.njk); read recursively",
+      "directory of a Compose project, or of unit files, drop-ins, attached files and unit templates (.njk); read recursively",
     )
     .option(
       "--dry-run",

@@ -18,6 +18,8 @@ export interface ComposeTree {
   /** The directory's own files, and those that the project is converted to. */
   readonly tree: Tree;
   readonly warnings: readonly Warning[];
+  /** See `Conversion`. */
+  readonly keptImages?: readonly string[];
   /** The project with mounts for the VOLUMEs of the images to which these units are pinned. Undefined: it needs no further one. */
   withImageVolumes(units: readonly SourceUnit[]): ComposeTree | undefined;
   /** Adds the project's instances. */
@@ -98,6 +100,7 @@ export async function readComposeTree(
       })),
       ...warnings.map(({ at, message }) => ({ at, message })),
     ],
+    keptImages: conversion.keptImages,
     withImageVolumes: (all) => {
       const volumes = new Map(
         all.map(({ unit }) => [unit.name.replace(/@?\.service$/, ""), unit.flotilla.image?.volumes ?? []]),

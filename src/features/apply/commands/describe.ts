@@ -2,6 +2,7 @@ import type { UnitView } from "../../../api/contract/unit.ts";
 import { differenceOf } from "../../../cli/output/diff.ts";
 import { describeSecrets } from "../../../cli/units/local-unit.ts";
 import { lossOf } from "../../../cli/units/scale-plan.ts";
+import { projectsAmong, servicesAmong } from "../../containers/decisions/compose/names.ts";
 import type { Change, Plan } from "./plan.ts";
 import { needsVerification } from "./stages.ts";
 
@@ -32,7 +33,37 @@ export function describePlan(plan: Plan, call: Call): string[] {
     ({ name, reason }) => `stuck    ${name}: the new revision was not kept: ${reason}`,
   );
   const down = plan.down.map((name) => `down     ${name}: should be running but is not`);
-  return [...lines, ...removed, ...needed, ...surplus, ...stuck, ...down, summarize(plan)];
+  return [
+    ...lines,
+    ...removed,
+    ...needed,
+    ...surplus,
+    ...stuck,
+    ...down,
+    ...describeProjects(plan),
+    summarize(plan),
+  ];
+}
+
+/** `Project shop: cache new, web changed` */
+function describeProjects({ changes, removed }: Plan): string[] {
+  const all = [
+    ...changes.map((change) => ({
+      ...change.local.unit,
+      word: change.contents === "same" ? `to be ${change.desired}` : wordFor(change),
+    })),
+    ...removed.map((unit) => ({ ...unit, word: "removed" })),
+  ];
+  return projectsAmong(all).map(({ name, services, units }) => {
+    const parts = services.map((service) => {
+      const own = units.filter((unit) => servicesAmong([unit]).includes(service));
+      const [word, other] = new Set(own.map((unit) => unit.word));
+      // Instances come and go without their template when a service is scaled.
+      const isWhole = other === undefined && own.some((unit) => !/@[^.]/.test(unit.name));
+      return `${service} ${isWhole ? word : "changed"}`;
+    });
+    return `Project ${name}: ${parts.join(", ") || "its settings, networks or volumes changed"}`;
+  });
 }
 
 /** One word for what happens to a unit. */
@@ -45,7 +76,8 @@ function wordFor({ contents, leaves }: Change): "new" | "changed" | "moved" | "s
 function describeChange(change: Change, call: Call): string {
   const { contents, known, desired, leaves } = change;
   const state = known && known.desired !== desired ? [`${known.desired} -> ${desired}`] : [];
-  if (contents === "new") return desired;
+  // The images of a project are shipped after the plan is printed, which may take minutes.
+  if (contents === "new") return change.local.unit.compose ? `will be ${desired}` : desired;
   if (contents === "same") return state.join();
   if (contents === "reworded") return ["only comments differ", ...state].join(", ");
   if (!needsVerification(change)) return [...state, "definition changed"].join(", ");

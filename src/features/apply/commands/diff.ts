@@ -33,7 +33,7 @@ async function diff(directory: string, options: Options, command: Command): Prom
 
 export function define(command: Command): void {
   addReadOptions(command)
-    .argument("<directory>", "directory of units, as for apply")
+    .argument("<directory>", "directory of a Compose project or of units, as for apply")
     .option("--prune", "also show units that are not in the directory")
     .option("--json", "print the result as JSON")
     .addHelpText(

@@ -11,6 +11,7 @@ import { parseUnitName } from "../../../core/unit/name.ts";
 import { refuseIncomplete } from "../../../core/unit/unit.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { checkArtifactSources } from "../../artifacts/commands/deliver.ts";
+import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
 import { describePlan, planAsJson } from "./describe.ts";
 import type { Tree } from "./directory.ts";
 import type { Plan } from "./plan.ts";
@@ -130,7 +131,9 @@ export async function review(
     const checked = submitted.filter(({ local }) => options.dryRun || !local.unit.flotilla.artifact?.isUrl);
     await checkArtifactSources(session, checked, answer.missingArtifacts);
   };
-  const refusal = await check().catch((error) => (isRefusal(error) ? error : Promise.reject(error)));
+  const refusal = await check()
+    .catch(rethrowFor(found.units))
+    .catch((error) => (isRefusal(error) ? error : Promise.reject(error)));
   const blocked = await blockedRemovals(client, found, options);
   // The instances of a template repeat its warnings.
   const distinct = new Map(warnings.map((warning) => [describeWarning(warning), warning]));

@@ -10,6 +10,7 @@ import { matchesUnit } from "../../../cli/units/selection.ts";
 import { newerRenderingNote, withEarlierScripts } from "../../../compat/earlier-rendering.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { checkLocalArtifacts } from "../../artifacts/commands/check.ts";
+import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
 import { composeFileNames } from "../../containers/decisions/compose/names.ts";
 import { isContainer } from "../../containers/options.ts";
 import { serviceOf } from "../../proxy/options.ts";
@@ -64,6 +65,7 @@ const noSettings: DirectorySettings = { states: [], rendered: [], owns: undefine
 export interface ReadOptions {
   readonly allowPath?: readonly string[];
   readonly rerender?: boolean;
+  readonly pull?: boolean;
 }
 
 export const addReadOptions = (command: Command): Command =>
@@ -73,6 +75,7 @@ export const addReadOptions = (command: Command): Command =>
       "also read files under this path outside the directory; may be repeated",
       (path: string, paths: readonly string[] = []) => [...paths, path],
     )
+    .option("--pull", "look up every image in its registry, whatever its pull_policy")
     .option(
       "--rerender",
       "update units that an earlier release rendered from a shipped template, or whose images it did not pin",
@@ -82,6 +85,8 @@ export interface Survey {
   readonly plan: Plan;
   readonly units: readonly SourceUnit[];
   readonly tree: Tree;
+  /** The directory has a Compose file. */
+  readonly isProject: boolean;
   readonly known: readonly KnownUnit[];
   readonly warnings: readonly Warning[];
 }
@@ -91,7 +96,12 @@ export async function survey(
   session: Session,
   directory: string,
   how: { readonly isPruning: boolean; readonly isRetrying: boolean },
-  { allowPath, rerender = false, dryRun = false }: ReadOptions & { readonly dryRun?: boolean } = {},
+  {
+    allowPath,
+    rerender = false,
+    pull = false,
+    dryRun = false,
+  }: ReadOptions & { readonly dryRun?: boolean } = {},
 ): Promise<Survey> {
   const { client } = session;
   let { known, tree, compose } = await readDirectory(session, directory, allowPath);
@@ -115,6 +125,8 @@ export async function survey(
     : await (await import("../../containers/commands/image.ts")).pinImages(session, given, {
         known,
         isUpdating: true,
+        isPulling: pull,
+        keptImages: compose?.keptImages ?? [],
         isDryRun: dryRun,
         repinWith: rerender ? undefined : "apply --rerender",
         warn: (warning) => warnings.push(warning),
@@ -139,9 +151,17 @@ export async function survey(
   const open = toCheck(units, known).map((local) =>
     submissionOf({ name: local.unit.name, known: byName.get(local.unit.name), local }),
   );
-  const { units: checked } = open.length === 0 ? { units: [] } : await requestCheck(client, { units: open });
+  const { units: checked } =
+    open.length === 0 ? { units: [] } : await requestCheck(client, { units: open }).catch(rethrowFor(units));
   const plan = planApply(units, known, { ...settings, owns }, checked, how);
-  return { units, tree, known, warnings: [...(compose?.warnings ?? []), ...warnings], plan };
+  return {
+    units,
+    tree,
+    known,
+    isProject: compose !== undefined,
+    warnings: [...(compose?.warnings ?? []), ...warnings],
+    plan,
+  };
 }
 
 /** Loads the conversion only where there is a Compose file. */

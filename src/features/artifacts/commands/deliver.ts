@@ -5,7 +5,7 @@ import type { AnswerOf, BodyOf } from "../../../api/client/client.ts";
 import { unitsInParts } from "../../../api/contract/parts.ts";
 import { follow } from "../../../cli/follow.ts";
 import { callMachine } from "../../../cli/machines/names.ts";
-import { showProgress, tell } from "../../../cli/output/terminal.ts";
+import { logProgress, showProgress, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { type Candidate, submissionOf } from "../../../cli/units/resolve.ts";
 import { FlotillaError } from "../../../util/error.ts";
@@ -61,12 +61,14 @@ export async function deliverArtifacts(session: Session, candidates: readonly Ca
     const whole = bundles.find(({ bundle }) => filesOf(bundle).includes(hash));
     const title = found?.artifact.name ?? whole?.bundle.title;
     if (title === undefined) return { result: undefined };
+    logProgress();
     if (!uploadTo) return { progress: `copying ${title} to ${pending.map(callMachine).join(", ")}` };
     if (found)
       await withFile(session, found, shipped, async (path) =>
         tellUploaded(title, await upload(session, found.artifact, path, uploadTo), hash),
       );
     else if (whole) {
+      showProgress(`reading ${title}`);
       const part = { name: `a part of ${title}`, hash };
       const bytes = await upload(session, part, await findFile(whole, hash), uploadTo);
       sent.set(whole.bundle, (sent.get(whole.bundle) ?? 0) + bytes);

@@ -119,7 +119,7 @@ const defineAs =
   (mode: UnitCommand["mode"]) =>
   (command: Command): void => {
     command
-      .argument("<unit>", "service, or instance of a template")
+      .argument("<unit>", "service, instance of a template, or PROJECT-SERVICE of a Compose project")
       .argument("<command...>", "program and its arguments, which no shell interprets")
       .option("--machine <machine>", "for a global unit: the machine on which to run the command")
       .option("-T, --no-tty", "do not give the command a terminal")

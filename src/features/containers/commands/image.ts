@@ -1,6 +1,6 @@
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { callMachine } from "../../../cli/machines/names.ts";
-import { showProgress, tell } from "../../../cli/output/terminal.ts";
+import { logProgress, showProgress, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import type { LocalUnit } from "../../../cli/units/local-unit.ts";
 import { submissionOf, type Warning } from "../../../cli/units/resolve.ts";
@@ -11,8 +11,9 @@ import { FlotillaError } from "../../../util/error.ts";
 import { checkLocalArtifacts } from "../../artifacts/commands/check.ts";
 import { deliverArtifacts } from "../../artifacts/commands/deliver.ts";
 import { isUnfitMachine } from "../../artifacts/options.ts";
+import { rethrowFor } from "../decisions/compose/hints.ts";
 import { projectOf } from "../decisions/compose/names.ts";
-import { credentialsOf, isLocalImage, wantedImageOf, withPin } from "../decisions/pin.ts";
+import { credentialsOf, isLocalImage, platformOf, wantedImageOf, withPin } from "../decisions/pin.ts";
 import { type Image, mentionsPin, type PinnedImage, sourceOfGenerated } from "../options.ts";
 import { findLocalImage, type LocalImage } from "./image-engine.ts";
 
@@ -24,6 +25,10 @@ export interface PinOptions {
   readonly known: readonly UnitView[];
   /** Whether tags are resolved again for the units that the cluster has. */
   readonly isUpdating: boolean;
+  /** The services and templates whose tags are not resolved again. Nor is a reference with a digest. */
+  readonly keptImages?: readonly string[];
+  /** Those are resolved too. */
+  readonly isPulling?: boolean;
   /** Undefined: unchanged units of an earlier release are pinned too. Otherwise the command that does so, for a note. */
   readonly repinWith: string | undefined;
   /** No image is copied to further machines, so a machine that cannot take one goes unnoticed. */
@@ -53,7 +58,7 @@ export async function pinImages<Local extends LocalUnit>(
     const pinned: Local[] = [];
     for (const local of locals) {
       const key = `${local.unit.name} ${local.unit.text}`;
-      const result = results.get(key) ?? { ...local, ...(await pin(local)) };
+      const result = results.get(key) ?? { ...local, ...(await pin(local).catch(rethrowFor([local]))) };
       results.set(key, result);
       pinned.push(result);
     }
@@ -89,7 +94,7 @@ function createPinner(session: Session, options: PinOptions) {
     const wanted = wantedImageOf(unit);
     if (unit.flotilla.image) warnOfEditedSource(local, present.get(unit.name), warn);
     if (!wanted) return {};
-    const { reference, platform } = wanted;
+    const { reference } = wanted;
     const earlier = present.get(unit.name) ?? present.get(parseUnitName(unit.name).template ?? "");
     const kept = pinAmong([...(earlier ? [earlier] : []), ...present.values()], reference);
     if (earlier?.hash === unit.hash && repinWith !== undefined) {
@@ -99,8 +104,7 @@ function createPinner(session: Session, options: PinOptions) {
         );
       return {};
     }
-    // Machines of different kinds may get different images.
-    const key = JSON.stringify([reference, platform, unit.fleet.machineId, unit.fleet.metadata]);
+    const key = `${reference} ${targetOf(unit)}`;
     const resolve = async (): Promise<Image | undefined> => {
       if (!isLocalImage(reference)) return pull(session, local, reference, kept, warn);
       const found = await findLocal(reference, kept);
@@ -108,7 +112,8 @@ function createPinner(session: Session, options: PinOptions) {
       if (!found) warn(kept ? keeping(local, kept, lack) : unpinned(local, reference, lack));
       return found ?? kept;
     };
-    const own = !isUpdating && earlier && pinAmong([earlier], reference);
+    const own =
+      earlier && (!isUpdating || isKept(unit, reference, earlier, options)) && pinAmong([earlier], reference);
     try {
       const image = own || (await once(resolved, key, resolve));
       if (!image) return {};
@@ -127,6 +132,27 @@ function createPinner(session: Session, options: PinOptions) {
       return {};
     }
   };
+}
+
+/** Machines of different kinds may get different images for one reference, even if it has a digest. */
+const targetOf = (unit: Unit): string =>
+  JSON.stringify([platformOf(unit), unit.fleet.machineId, unit.fleet.metadata]);
+
+function isKept(
+  unit: Unit,
+  reference: string,
+  earlier: UnitView,
+  { keptImages = [], isPulling }: PinOptions,
+): boolean {
+  if (isPulling || isLocalImage(reference)) return false;
+  const isFixed =
+    reference.includes("@sha256:") || keptImages.includes(parseUnitName(unit.name).template ?? unit.name);
+  return isFixed && targetOf(parseStored(earlier)) === targetOf(unit);
+}
+
+function parseStored({ name, text = "", files = [] }: UnitView): Unit {
+  const attachments = files.map((file) => ({ ...file, text: file.text ?? "" }));
+  return parseUnit(name, text, name, attachments);
 }
 
 function once<T>(results: Map<string, Promise<T>>, key: string, work: () => Promise<T>): Promise<T> {
@@ -191,10 +217,10 @@ function warnOfEditedSource(
 }
 
 function pinAmong(units: readonly UnitView[], reference: string): PinnedImage | undefined {
-  for (const { name, text = "", files = [] } of units) {
+  for (const unit of units) {
+    const { text = "" } = unit;
     if (!text.includes(reference) || !mentionsPin(text)) continue;
-    const attachments = files.map((file) => ({ ...file, text: file.text ?? "" }));
-    const { image } = parseUnit(name, text, name, attachments).flotilla;
+    const { image } = parseStored(unit).flotilla;
     if (image?.reference === reference) return image;
   }
   return undefined;
@@ -208,6 +234,7 @@ async function pull(
   kept: PinnedImage | undefined,
   warn: PinOptions["warn"],
 ): Promise<Image | undefined> {
+  logProgress();
   showProgress(`pulling ${reference}`);
   const { name } = local.unit;
   const { machine, result } = await requestPull(session, local);

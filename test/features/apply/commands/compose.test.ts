@@ -4,27 +4,15 @@ import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
 import { readReleases } from "../../../../src/compat/released-templates.ts";
 import { withoutMembership } from "../../../../src/features/containers/decisions/compose/names.ts";
-import { type QuadletFile, serviceOf, unitOfGenerated } from "../../../../src/features/containers/options.ts";
 import { composeScript } from "../../../../src/features/containers/scripts/compose.ts";
-import type { ServedCluster } from "../../../api/served.ts";
 import { workspaceSuite } from "../../../cli/workspace.ts";
+import { fakeGenerator } from "./generator.ts";
 
 const test = workspaceSuite("apply a Compose directory");
 const service = "[Service]\nExecStart=/bin/sleep 9\n";
 const project = (more = ""): string => `services:\n  web: { image: nginx, environment: [A=1] }\n${more}`;
 
-test.before.each(({ cluster }) => {
-  // Stands in for Podman's generator.
-  const generate = ({ name, text }: QuadletFile) => {
-    const made = `${text.replace(/^\[(Container|Network)\]/m, "[X-Options]")}[Service]\nExecStart=/bin/run ${name}\n`;
-    return { source: name, ...unitOfGenerated(name, { name: serviceOf(name), text: made }, "/generated") };
-  };
-  (cluster as ServedCluster).machineRequests.quadlet = async (_, files) => ({
-    machine: { id: "m1", address: "m1" },
-    units: files.map(generate),
-    messages: [],
-  });
-});
+test.before.each(fakeGenerator);
 
 test("a project applies, and --prune removes only its own former units", async ({ write, run, units }) => {
   write({ "other/shop-admin.service": service, "shop/compose.yaml": project("  cache: { image: redis }\n") });

@@ -73,6 +73,33 @@ test("a tag is resolved once for all its units, and an unchanged tag gives the s
   assert.equal([kept.ids, kept.pulls], [[one.id], 0]);
 });
 
+test("a known digest needs no registry, unless the platform changes", async () => {
+  const reference = `r.test/web@sha256:${hashOf("d")}`;
+  const known = (await pin([generated(reference)], one)).pinned;
+  const kept = await pin([generated(reference, "User=1")], two, { known });
+  assert.equal([kept.ids, kept.pulls], [[one.id], 0]);
+  assert.is(
+    (await pin([generated(reference, "PodmanArgs=--platform=linux/arm64")], two, { known })).pulls,
+    1,
+  );
+  assert.is((await pin([generated(reference)], one, { known, isPulling: true })).pulls, 1);
+});
+
+test("pull_policy keeps an image until its reference changes, or the user asks", async () => {
+  const options = { known: (await pin([web], one)).pinned, keptImages: [web.name] };
+  const kept = await pin([web], two, options);
+  assert.equal([kept.ids, kept.pulls], [[one.id], 0]);
+  assert.equal((await pin([generated("r.test/web:2")], two, options)).ids, [two.id]);
+  assert.equal((await pin([web], two, { ...options, isPulling: true })).ids, [two.id]);
+});
+
+test("the hint for a project's private image names a file of the project", async () => {
+  const { hint } = await pin([generated("r.test/web", "[Unit]\nX-ComposeProject=web")], failure()).catch(
+    (error) => error,
+  );
+  assert.match(hint, "needs auth.json beside the Compose file");
+});
+
 test("a pin keeps the image's volumes, and revised units get the same image", async () => {
   const image = { ...one, volumes: ["/a b", "/data/%n%41é\\"] };
   const revised = generated("r.test/web", "User=1");

@@ -3,7 +3,7 @@ import { serviceOf } from "../../options.ts";
 import { type Container, convertService, replicasOf } from "./container.ts";
 import { readDependencies } from "./dependencies.ts";
 import { createFindings, type Finding } from "./findings.ts";
-import { type Build, buildOf } from "./images.ts";
+import { type Build, buildOf, keepsImage } from "./images.ts";
 import {
   defaultName,
   loadProject,
@@ -25,6 +25,8 @@ export interface Conversion {
   readonly files: readonly OutputFile[];
   readonly archives: readonly Archive[];
   readonly builds: readonly Build[];
+  /** The services and templates whose `pull_policy` keeps the image that they have. */
+  readonly keptImages: readonly string[];
   /** The services that the files define, with the instances of replicated ones. */
   readonly units: readonly string[];
   /** The directories that are build contexts or are mounted. Their files are not units. */
@@ -52,6 +54,7 @@ export function convertProject(file: string, files: ProjectFiles, script: string
     files: [],
     archives: [],
     builds: [],
+    keptImages: [],
     units: [],
     directories: [],
   };
@@ -103,6 +106,9 @@ export function convertProject(file: string, files: ProjectFiles, script: string
     files: all,
     archives: containers.map(({ archive }) => archive).filter(({ members }) => members.length > 0),
     builds,
+    keptImages: services
+      .filter(([, service]) => keepsImage(service))
+      .map(([key]) => `${name}-${key}${around.replicas.has(key) ? "@" : ""}.service`),
     units: [...names, ...instances],
     directories: directoriesOf(project),
     sources,

@@ -47,9 +47,20 @@ function isBuilt(files: Project["files"], service: Value): boolean {
   return dockerfileOf(files, build) !== undefined;
 }
 
-function insistsOnBuild(service: Value): boolean {
+function pullPolicyOf(service: Value): string {
   const { node } = service.get("pull_policy");
-  return node?.kind === "text" && ["build", "never"].includes(node.text);
+  return node?.kind === "text" ? node.text : "always";
+}
+
+const insistsOnBuild = (service: Value): boolean => ["build", "never"].includes(pullPolicyOf(service));
+
+/** Whether a tag is resolved only once. */
+export function keepsImage(service: Value): boolean {
+  const policy = pullPolicyOf(service);
+  if (["missing", "if_not_present", "never"].includes(policy)) return true;
+  if (policy !== "always" && policy !== "build")
+    service.get("pull_policy").warn("is ignored, so each apply resolves the image; write missing or always");
+  return false;
 }
 
 /** The image of a service. One that names the `image` of a built service gets the built one. */

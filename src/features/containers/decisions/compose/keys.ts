@@ -28,7 +28,7 @@ export const keys = {
       cpu_period cpu_quota cpu_shares cpus cpuset depends_on deploy device_cgroup_rules
       devices dns dns_opt dns_search entrypoint env_file environment expose extends extra_hosts
       group_add healthcheck hostname image init ipc labels links mac_address mem_limit mem_reservation memswap_limit
-      network_mode networks oom_score_adj pid pids_limit platform ports post_start pre_stop privileged profiles read_only restart scale
+      network_mode networks oom_score_adj pid pids_limit platform ports post_start pre_stop privileged profiles pull_policy read_only restart scale
       secrets security_opt shm_size stdin_open stop_grace_period stop_signal sysctls tmpfs tty ulimits user
       userns_mode uts volumes volumes_from working_dir x-flotilla`),
     ignored: {
@@ -37,7 +37,6 @@ export const keys = {
       ...each("cpu_count cpu_percent isolation", "it applies to Windows"),
       develop: "it applies to docker compose watch",
       domainname: "Podman cannot set it; put the full name in hostname",
-      pull_policy: "each apply resolves the image",
     },
     refused: {
       runtime: "containers run with Podman's default runtime",

@@ -12,7 +12,7 @@ export interface Membership {
   readonly service?: string | undefined;
 }
 
-interface Described {
+export interface Described {
   readonly name: string;
   readonly description: string;
   readonly compose?: Membership | undefined;
@@ -36,3 +36,21 @@ export const projectOf = (unit: Described): string | undefined => membershipOf(u
 /** The text of a unit or Quadlet file as release 0.6.0 wrote it. */
 export const withoutMembership = (text: string): string =>
   text.replace(/^X-Compose(Project|Service)=.*\n/gm, "");
+
+export interface ProjectUnits<Unit> {
+  readonly name: string;
+  /** Sorted. */
+  readonly services: string[];
+  readonly units: Unit[];
+}
+
+/** The projects to which some of these units belong, each with those units. */
+export function projectsAmong<Unit extends Described>(all: readonly Unit[]): ProjectUnits<Unit>[] {
+  return [...new Set(all.flatMap((unit) => projectOf(unit) ?? []))].sort().map((name) => {
+    const units = all.filter((unit) => projectOf(unit) === name);
+    return { name, services: servicesAmong(units), units };
+  });
+}
+
+export const servicesAmong = (units: readonly Described[]): string[] =>
+  [...new Set(units.flatMap((unit) => membershipOf(unit)?.service ?? []))].sort();

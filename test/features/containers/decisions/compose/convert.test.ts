@@ -305,4 +305,14 @@ test("networks and shared volumes stay with the group, and do not tie replicas t
   assert.match(text("shop-web@.container"), `create --ignore --opt=type=nfs --opt=device=:/a ${name}\n`);
 });
 
+test("pull_policy decides which images are kept, and changes no unit", () => {
+  const withPolicy = (policy: string) =>
+    convert({ "compose.yaml": `services: { a: { image: a, pull_policy: ${policy} } }` });
+  assert.equal(withPolicy("missing").keptImages, ["shop-a.service"]);
+  assert.equal(withPolicy("missing, scale: 2").keptImages, ["shop-a@.service"]);
+  assert.equal([withPolicy("always").keptImages, withPolicy("always").findings], [[], []]);
+  assert.equal(withPolicy("missing").files, withPolicy("always").files);
+  assert.match(withPolicy("daily").findings[0].message, "write missing or always");
+});
+
 test.run();

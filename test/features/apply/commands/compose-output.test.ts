@@ -1,0 +1,69 @@
+import * as assert from "uvu/assert";
+import { workspaceSuite } from "../../../cli/workspace.ts";
+import { fakeGenerator } from "./generator.ts";
+
+const test = workspaceSuite("the output for a Compose project");
+const shop = (web = "", more = ""): Record<string, string> => ({
+  "shop/compose.yaml": `services:\n  db: { image: db }\n  web: { image: web, ${web} }\n${more}`,
+});
+
+test.before.each(fakeGenerator);
+
+test("apply ends with the addresses of the project", async ({ write, run, cluster }) => {
+  write(shop(`ports: ["8080:80", "192.0.2.9:53:53/udp"], x-flotilla: { routes: [shop.example.org] }`));
+  const output = await run(0, "apply shop");
+  const { address } = cluster.replica.state.machines.get(cluster.home("shop.service"));
+  assert.match(
+    output,
+    `Project shop publishes web at https://shop.example.org, ${address}:8080, 192.0.2.9:53/udp\n`,
+  );
+  assert.match(output, "shop-db.service: will be launched");
+  write(shop(`ports: ["8080:80"]`, "x-flotilla: { address: 192.0.2.77/24 }"));
+  assert.match(await run(0, "apply shop"), "publishes web at 192.0.2.77:8080\n");
+});
+
+test("ready, cluster status and diff name the project and its services", async ({ write, run, cluster }) => {
+  write(shop());
+  await run(0, "apply shop");
+  assert.match(await run(0, "ready --no-look"), /to \S+: project shop \(db, web\)\n/);
+  write(shop("user: '1'", "  cache: { image: cache }"));
+  assert.match(await run(7, "apply shop --dry-run"), "Project shop: cache new, web changed\n");
+  cluster.machines[cluster.home("shop.service")].become("shop-web.service", "failed");
+  assert.match(
+    await run(0, "cluster status"),
+    /project {3}shop on \S+, 1 of 2 services healthy \(not web\)\n/,
+  );
+  assert.match(
+    await run(1, "ready --no-look"),
+    ": project shop (db, web)\nproject shop (db, web) is failing",
+  );
+});
+
+test("the name of a service suggests its unit", async ({ write, run }) => {
+  write(shop());
+  await run(0, "apply shop");
+  assert.match(await run(1, "exec db sh"), "did you mean shop-db.service?");
+});
+
+test("a slow start names healthcheck.start_period, and the former file clears the rollback", async ({
+  write,
+  run,
+  cluster,
+  units,
+}) => {
+  write(shop());
+  await run(0, "apply shop");
+  for (const { link } of Object.values(cluster.machines))
+    link.checkHealth = async () => ({ kind: "bad", reason: "refused" });
+  write(shop("healthcheck: { test: check, interval: 1s }"));
+  assert.match(await run(1, "apply shop"), "raise healthcheck.start_period");
+  await run(1, "apply shop --no-retry");
+  assert.ok(units.get("shop-web.service").undone);
+  const placements = structuredClone(cluster.replica.state.placements);
+  write(shop());
+  await run(0, "apply shop");
+  assert.not.match(await run(0, "cluster status"), "rolled back");
+  assert.equal(cluster.replica.state.placements, placements);
+});
+
+test.run();
