@@ -4,7 +4,7 @@ import type { UnitArgument } from "../cli/arguments/unit-args.ts";
 import { type LocalUnit, readLocalUnit, readText } from "../cli/units/local-unit.ts";
 import { parseUnitFile } from "../core/unit/file.ts";
 import { type GivenFile, parseUnit, unitHash } from "../core/unit/unit.ts";
-import { projectOf, withoutMembership } from "../features/containers/decisions/compose/names.ts";
+import { projectOf, withoutMembership } from "../features/containers/options/compose.ts";
 import { isQuadlet } from "../features/containers/options.ts";
 import { composeScript } from "../features/containers/scripts/compose.ts";
 

@@ -13,7 +13,7 @@ import type { MachinesAnswer } from "../../api/contract/machine.ts";
 import type { MemberView } from "../../api/contract/member.ts";
 import { describeProblem, needsAttention, type Problem } from "../../api/contract/problem.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
-import { projectsAmong, servicesAmong } from "../../features/containers/decisions/compose/names.ts";
+import { projectsAmong, servicesAmong } from "../../features/containers/options/compose.ts";
 import { findContext, readContexts, writeContexts } from "../connection/contexts.ts";
 import { exitCodes } from "../exit.ts";
 import { callMachine } from "../machines/names.ts";

@@ -9,7 +9,7 @@ import { inspectForDraft } from "../../bootstrap/init/inspect.ts";
 import { choosePool, explainPool } from "../../bootstrap/init/pool.ts";
 import { isFromKeyFile } from "../../bootstrap/login.ts";
 import { defaultStateDirectory, openStateDirectory } from "../../bootstrap/state-dir.ts";
-import { composeFileNames } from "../../features/containers/decisions/compose/names.ts";
+import { composeFileNames } from "../../features/containers/options/compose.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { readSettings } from "../../util/text-file.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";

@@ -1,7 +1,7 @@
 import type { Client } from "../../api/client/client.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { matchGlob } from "../../core/unit/glob.ts";
-import { membershipOf } from "../../features/containers/decisions/compose/names.ts";
+import { membershipOf } from "../../features/containers/options/compose.ts";
 import { isDerived } from "../../features/datasets/options/data.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { mostSimilar } from "../../util/similar.ts";

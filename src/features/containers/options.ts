@@ -7,7 +7,7 @@ import { listOf, type ParseContext } from "../../core/unit/parse-context.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
 import type { Bundle } from "../artifacts/options.ts";
-import { dataDirectoryOf, isNamedAfter, type Membership, membershipOf } from "./decisions/compose/names.ts";
+import { dataDirectoryOf, isNamedAfter, type Membership, membershipOf } from "./options/compose.ts";
 
 /** A Quadlet file (podman-systemd.unit(5)), or a drop-in of one as `web.container.d/10-x.conf`. */
 export interface QuadletFile {

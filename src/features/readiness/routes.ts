@@ -34,7 +34,7 @@ import type { View } from "../../core/schedule/view.ts";
 import { isWanted } from "../../core/schedule/wanted.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { projectsAmong } from "../containers/decisions/compose/names.ts";
+import { projectsAmong } from "../containers/options/compose.ts";
 import { type DataLoss, dataLossesOf, isAcceptableLoss } from "../datasets/decisions/data-loss.ts";
 import { dataRefusals } from "../datasets/decisions/placement.ts";
 import { whyUnchecked } from "../datasets/decisions/replica-checks.ts";

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { convertIn, listArchives } from "../../../src/features/containers/commands/compose-files.ts";
 import type { Conversion } from "../../../src/features/containers/decisions/compose/convert.ts";
-import { composeFileNames } from "../../../src/features/containers/decisions/compose/names.ts";
+import { composeFileNames } from "../../../src/features/containers/options/compose.ts";
 import { isQuadlet } from "../../../src/features/containers/options.ts";
 import { missing } from "../../needs.ts";
 import { parseCommandLine } from "../command-line.ts";

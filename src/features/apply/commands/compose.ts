@@ -8,7 +8,7 @@ import type { Warning } from "../../../cli/units/resolve.ts";
 import { matchesUnit } from "../../../cli/units/selection.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { convertIn, type StagedProject, stageProject } from "../../containers/commands/compose.ts";
-import { projectOf } from "../../containers/decisions/compose/names.ts";
+import { projectOf } from "../../containers/options/compose.ts";
 import { isQuadlet, serviceOf } from "../../containers/options.ts";
 import { createBoundary, readTree, type SourceUnit, type Tree } from "./directory.ts";
 import type { DirectorySettings } from "./settings.ts";

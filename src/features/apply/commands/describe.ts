@@ -2,7 +2,7 @@ import type { UnitView } from "../../../api/contract/unit.ts";
 import { differenceOf } from "../../../cli/output/diff.ts";
 import { describeSecrets } from "../../../cli/units/local-unit.ts";
 import { lossOf } from "../../../cli/units/scale-plan.ts";
-import { projectsAmong, servicesAmong } from "../../containers/decisions/compose/names.ts";
+import { projectsAmong, servicesAmong } from "../../containers/options/compose.ts";
 import type { Change, Plan } from "./plan.ts";
 import { needsVerification } from "./stages.ts";
 

@@ -2,7 +2,7 @@ import type { Client } from "../../../api/client/client.ts";
 import { isLaunched } from "../../../api/contract/health.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import type { NamedPort } from "../../../core/unit/values.ts";
-import { projectsAmong } from "../../containers/decisions/compose/names.ts";
+import { projectsAmong } from "../../containers/options/compose.ts";
 import { urlOf } from "../../proxy/options.ts";
 
 /** One line for each service of a Compose project that has routes or published ports. */

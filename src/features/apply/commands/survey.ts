@@ -11,7 +11,7 @@ import { newerRenderingNote, withEarlierScripts } from "../../../compat/earlier-
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { checkLocalArtifacts } from "../../artifacts/commands/check.ts";
 import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
-import { composeFileNames } from "../../containers/decisions/compose/names.ts";
+import { composeFileNames } from "../../containers/options/compose.ts";
 import { isContainer } from "../../containers/options.ts";
 import { serviceOf } from "../../proxy/options.ts";
 import type { CheckAnswer, DryRunRequest } from "../routes.ts";

@@ -1,6 +1,6 @@
 import type { Client } from "../../../api/client/client.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
-import { projectOf } from "../decisions/compose/names.ts";
+import { projectOf } from "../options/compose.ts";
 
 /** Whether this is the unit that holds a Compose project together. */
 export const isProject = (unit: UnitView | undefined): boolean =>

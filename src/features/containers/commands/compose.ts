@@ -7,7 +7,7 @@ import { FlotillaError } from "../../../util/error.ts";
 import { judgeChange } from "../decisions/compose/changes.ts";
 import type { Conversion } from "../decisions/compose/convert.ts";
 import type { Finding } from "../decisions/compose/findings.ts";
-import { projectOf } from "../decisions/compose/names.ts";
+import { projectOf } from "../options/compose.ts";
 import { findKeysInContext, findKeysInOtherContexts } from "./cluster-keys.ts";
 import { buildImage } from "./compose-build.ts";
 import { listArchives, refuseFindings, writeArchive } from "./compose-files.ts";

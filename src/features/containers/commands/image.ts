@@ -12,8 +12,8 @@ import { checkLocalArtifacts } from "../../artifacts/commands/check.ts";
 import { deliverArtifacts } from "../../artifacts/commands/deliver.ts";
 import { isUnfitMachine } from "../../artifacts/options.ts";
 import { rethrowFor } from "../decisions/compose/hints.ts";
-import { projectOf } from "../decisions/compose/names.ts";
 import { credentialsOf, isLocalImage, platformOf, wantedImageOf, withPin } from "../decisions/pin.ts";
+import { projectOf } from "../options/compose.ts";
 import { type Image, mentionsPin, type PinnedImage, sourceOfGenerated } from "../options.ts";
 import { findLocalImage, type LocalImage } from "./image-engine.ts";
 

@@ -3,7 +3,7 @@ import { chmodSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
 import { readReleases } from "../../../../src/compat/released-templates.ts";
-import { withoutMembership } from "../../../../src/features/containers/decisions/compose/names.ts";
+import { withoutMembership } from "../../../../src/features/containers/options/compose.ts";
 import { composeScript } from "../../../../src/features/containers/scripts/compose.ts";
 import { workspaceSuite } from "../../../cli/workspace.ts";
 import { fakeGenerator } from "./generator.ts";

@@ -1,8 +1,8 @@
 import { isBelow } from "../../../../core/unit/values.ts";
+import { projectOf } from "../../options/compose.ts";
 import { isQuadlet, serviceOf } from "../../options.ts";
 import type { Conversion } from "./convert.ts";
 import type { Finding } from "./findings.ts";
-import { projectOf } from "./names.ts";
 
 // What a new version of a project would do to the data of the version that the cluster has.
 

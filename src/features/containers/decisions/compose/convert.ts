@@ -1,4 +1,5 @@
 import { parseAddress } from "../../../addresses/options.ts";
+import { dataDirectoryOf } from "../../options/compose.ts";
 import { serviceOf } from "../../options.ts";
 import { type Container, convertService, replicasOf } from "./container.ts";
 import { readDependencies } from "./dependencies.ts";
@@ -13,7 +14,6 @@ import {
   readSource,
 } from "./load.ts";
 import { readMounts, writableDirectories } from "./mounts.ts";
-import { dataDirectoryOf } from "./names.ts";
 import { convertNetwork } from "./networks.ts";
 import { type Archive, convertVolume } from "./storage.ts";
 import { type OutputFile, scriptOf, UnitWriter } from "./unit.ts";

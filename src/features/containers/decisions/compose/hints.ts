@@ -1,5 +1,5 @@
 import { FlotillaError } from "../../../../util/error.ts";
-import { type Described, projectOf } from "./names.ts";
+import { type Described, projectOf } from "../../options/compose.ts";
 
 /** What a Compose project has in place of an option of a unit file. */
 const equivalents = [

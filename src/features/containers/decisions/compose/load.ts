@@ -1,10 +1,10 @@
 import { posix } from "node:path";
 import { describeError, FlotillaError } from "../../../../util/error.ts";
 import { decodeSettings } from "../../../../util/text-file.ts";
+import { composeFileNames } from "../../options/compose.ts";
 import { limits, mapNode, type Node, parseYaml, textNode } from "./document.ts";
 import { createFindings, type Findings } from "./findings.ts";
 import { merge, normalize } from "./merge.ts";
-import { composeFileNames } from "./names.ts";
 import { exists, pathFrom, type RelocatedFiles, rebase, relocate } from "./paths.ts";
 import { forms, Value } from "./values.ts";
 import { createInterpolate, type EnvironmentSource, interpolateAll, parseEnvironment } from "./variables.ts";

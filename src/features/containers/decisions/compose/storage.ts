@@ -1,9 +1,9 @@
 import { createHash } from "node:crypto";
 import { posix } from "node:path";
+import { dataDirectoryOf } from "../../options/compose.ts";
 import { quadletDirectory } from "../../options.ts";
 import { attempt, type Project } from "./load.ts";
 import { containerPath, isFile, isWithin, type Mount, mayBeFile, targetsOf, tidy } from "./mounts.ts";
-import { dataDirectoryOf } from "./names.ts";
 import { literal, quote } from "./quoting.ts";
 import { namesResolver, resolverAdvice } from "./resolver.ts";
 import { modeOf } from "./scalars.ts";

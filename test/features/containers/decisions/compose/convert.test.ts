@@ -3,7 +3,7 @@ import "../../../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseUnit } from "../../../../../src/core/unit/unit.ts";
-import { projectOf } from "../../../../../src/features/containers/decisions/compose/names.ts";
+import { projectOf } from "../../../../../src/features/containers/options/compose.ts";
 import { convert, web } from "./project.ts";
 
 const data = "/var/lib/flotilla-compose/shop";
