@@ -73,6 +73,8 @@ interface Prepared {
   readonly unhealthy: readonly string[];
   /** The units whose processes had failed, or kept failing. Neither they nor their dependants are verified. */
   readonly failing: readonly string[];
+  /** The unit that a user asked to move. It is verified even if it is a sidecar. */
+  readonly named?: string | undefined;
   readonly consent: MoveConsent;
 }
 
@@ -193,7 +195,7 @@ export function createPlannedMoves(context: Leader): PlannedMoves {
 
 async function verifyMove(context: Leader, prepared: Prepared, waiting: Waiting): Promise<void> {
   const { view, watchers } = context;
-  const { move, unhealthy, failing } = prepared;
+  const { move, unhealthy, failing, named } = prepared;
   const { to, units } = move;
   const statusOf = (unit: string) =>
     statusOn(context.situation(), unit, to, unhealthy.includes(unit) ? undefined : context);
@@ -201,7 +203,8 @@ async function verifyMove(context: Leader, prepared: Prepared, waiting: Waiting)
   const sound = prepared.running.filter(
     (unit) => !failing.some((other) => closureOf(unit, awaited).includes(other)),
   );
-  const verified = (): string[] => sound.filter((unit) => !isDispensable(context.situation(), unit, to));
+  const verified = (): string[] =>
+    sound.filter((unit) => unit === named || !isDispensable(context.situation(), unit, to));
   const progress = () => progressOf(view, statusOf, { to, units, running: verified() });
   for (const unit of units) view.arriving.set(unit, to);
   let now = progress();
@@ -233,6 +236,7 @@ export async function moveGroup(
     to,
     reason,
     isJudged = true,
+    isNamed = false,
     acceptsDataLoss = false,
     signal,
   }: {
@@ -241,6 +245,8 @@ export async function moveGroup(
     readonly reason: string;
     /** Whether the move is verified, and reverted if it fails. False for a failover. */
     readonly isJudged?: boolean;
+    /** A user has named `unit`, so it does not merely stand for its group. */
+    readonly isNamed?: boolean;
     readonly acceptsDataLoss?: boolean;
     /** Cancels the preparation. */
     readonly signal?: AbortSignal;
@@ -253,7 +259,7 @@ export async function moveGroup(
   try {
     const prepared = await plannedMoves.prepare(move, allowed, signal);
     const moved = await agree({ kind: "move", to: move.to, from: move.from, reason, ...prepared.consent });
-    if (isJudged) plannedMoves.follow(prepared);
+    if (isJudged) plannedMoves.follow({ ...prepared, named: isNamed ? unit : undefined });
     else plannedMoves.leave(prepared);
     const failing = prepared.failing.filter((name) => name !== unit);
     return { ...(moved as Moved), ...(failing.length > 0 && { failing }) };

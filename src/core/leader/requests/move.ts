@@ -89,7 +89,7 @@ function beginMove(
     await Promise.allSettled(obsolete.map((other) => other.cancel()));
     // A storage that has gone missing should be noticed before anything stops.
     for (const { refresh } of hooksOf("requests")) if (refresh) await refresh(leader, request.unit);
-    const order = { ...request, reason: "requested by an operator", signal };
+    const order = { ...request, reason: "requested by an operator", isNamed: true, signal };
     return moveGroup(plannedMoves, order, async (command) => {
       // Waiting only within the turn would delay other requests.
       await untilAttended();

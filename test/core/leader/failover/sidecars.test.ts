@@ -50,8 +50,8 @@ async function failOver(cluster: Leading): Promise<string> {
   return pathOf(cluster);
 }
 
-async function move(cluster: Leading): Promise<string> {
-  await Promise.all([cluster.requests.move(db, "m2", "move"), cluster.pass(20_000)]);
+async function move(cluster: Leading, unit = db): Promise<string> {
+  await Promise.all([cluster.requests.move(unit, "m2", "move"), cluster.pass(20_000)]);
   assert.is(movingTo(cluster.leader.view, db), undefined);
   return pathOf(cluster);
 }
@@ -97,6 +97,10 @@ test("a move is still reverted for a service beside one that was failing", async
   const cluster = await scene(project("", published), everywhere);
   cluster.machines.m2.results.set(`start ${db}`, "failed");
   assert.is(await move(cluster), "m1 m2 m1");
+});
+
+test("a move is reverted for the sidecar that the user has named", async () => {
+  assert.is(await move(await scene(pair(`[X-Fleet]\nMachineOf=${db}`), ["m2"]), side), "m1 m2 m1");
 });
 
 test("a running service is not stopped to try a machine again", async () => {
