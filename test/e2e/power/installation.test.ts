@@ -27,6 +27,7 @@ const cluster = openCluster(rig);
 const LIMIT_MS = 90_000;
 
 mkdirSync(site);
+await m1.exec("systemctl", "enable", "docker-registry");
 await m1.exec(
   "sh",
   "-ec",
