@@ -72,7 +72,13 @@ async function failOver(site: Site): Promise<void> {
 /** The cluster rebuilds an instance by itself. The instance then becomes the primary, so that the judge reads its data. */
 const rebuilding = (site: Site, victim: Machine): Attempt => ({
   victim,
-  run: () => awaitStandbys(site).then(() => true),
+  // The primary and the cluster may still count the instance's former connection.
+  run: async () => {
+    const isStreaming = async (): Promise<boolean> =>
+      (await sqlOn(victim, "SELECT status FROM pg_stat_wal_receiver").catch(String)) === "streaming";
+    await insist(site, `the instance on ${victim.name} is not rebuilt`, isStreaming);
+    return true;
+  },
   check: () =>
     insist(site, `${victim.name} cannot become the primary`, () =>
       change(site, "switchover", DB, victim.name),
