@@ -67,12 +67,13 @@ const pulls = {
   Compose: () => promisify(execFile)("sh", ["-c", composeScript(), "sh", "fetch", reference]),
 };
 for (const [name, pull] of Object.entries(pulls))
-  for (const left of ["an image", "only layers"])
+  for (const left of ["an image", "a nameless image", "only layers"])
     test(`a ${name} pull repairs an interrupted one that left ${left}, and lasts`, async () => {
       shell("touch interrupt");
       await Promise.allSettled([pull()]);
       reboot();
       assert.is(contents(), "", "the cut damages the layer");
+      if (left === "a nameless image") shell(`podman untag ${reference}`);
       if (left === "only layers") shell(`rm -r ${storage}/overlay-images/*`);
       await pull();
       reboot();

@@ -24,6 +24,11 @@ discard_pull() (
   [ -e "$1" ] || exit 0
   read -r reference <"$1"
   if ! id=$(podman image inspect --format '{{.Id}}' -- "$reference" 2>/dev/null) || grep -qF "$id" "$1"; then
+    # Podman records the name last, so the image may exist without it. Saving an image verifies its files.
+    nameless=$(podman images --no-trunc --quiet --filter dangling=true) || exit
+    for id in $nameless; do
+      grep -qF "$id" "$1" || podman save --quiet "$id" >/dev/null 2>&1 || podman rmi --no-prune "$id" >&2 || exit 0
+    done
     durable_rename "$1" "$(layers_marker "$reference")"
   elif podman rmi --no-prune -- "$reference" >&2; then
     rm "$1" && sync -d "$pulls"
