@@ -112,13 +112,13 @@ reclaim() { # btrfs frees the blocks of deleted snapshots in the background, and
   sync -f "$copies"
 }
 
-make_room() { # PERCENT [PARENT]. Deletes the oldest snapshots until so much is free, but neither the newest nor the parent.
+make_room() { # PERCENT [NAMES]. Deletes the oldest snapshots until so much is free, except for the newest and the named ones.
   local name
   is_short_of "$1" || return 0
   reclaim
   for name in $(list_names | head -n -1); do
     is_short_of "$1" || break
-    [ "$name" != "${2:-}" ] || continue
+    [[ ${2:-} != *"$name"* ]] || continue
     echo "less than $1% of the pool of $HOSTNAME is free: deleting snapshot $name" >&2
     forget "$name"
     reclaim
@@ -432,8 +432,9 @@ save() {
   fi
   # This machine prunes last, and both keep at least two snapshots, so they share a snapshot even if a run is interrupted.
   finish "$name"
-  # The standby has the earlier snapshots too, and the service may need much room at once.
-  make_room 50
+  # The service may need much room at once, so the snapshots that the standby also has are deleted early.
+  make_room 50 "$(comm -23 <(list_names) <(echo "$theirs"))"
+  make_room 20
 }
 
 bring() { # NAME. The existing directory is set aside only after the snapshot has been received completely.

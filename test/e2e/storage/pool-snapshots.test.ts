@@ -89,6 +89,16 @@ test("a difference that the standby cannot apply is replaced by a full transfer"
   await cluster.expect("move", SERVICE, home.name);
 });
 
+test("a pool that is half full keeps the snapshots that the standby lacks", async () => {
+  const names = async (): Promise<string[]> => (await shell(home, `ls ${COPIES}`)).trim().split("\n");
+  const [oldest] = await names();
+  await shell(standby, `cd ${COPIES}; btrfs subvolume delete ${oldest}/data; rm -r ${oldest}`);
+  await write(home, `${POOL}/other`, 220);
+  await replicate(home, standby);
+  assert.equal((await names()).slice(0, -1), [oldest]);
+  await shell(home, `rm ${POOL}/other; sync -f ${POOL}`);
+});
+
 test("the snapshots of a busy service fill neither pool", async () => {
   for (let round = 0; round < 10; round++) {
     await write(home, `${DATA}/table`, 60);
