@@ -13,7 +13,7 @@ const service = (...options: string[]) =>
 const withData = (...options: string[]) => service("Data=/var/lib/db", "DataStandby=btrfs", ...options);
 
 test("new data get a delay that fits their loss limit, unless the cluster has a default", async () => {
-  const { start, leader, requests } = await leading("m1", "m2");
+  const { start, leader, requests, pass } = await leading("m1", "m2");
   const delayOf = async (name: string, text: string) => {
     await start({ [name]: text.replace("/db", `/${name}`) });
     return failoverDelayMs(leader.view, name) / 1000;
@@ -25,7 +25,9 @@ test("new data get a delay that fits their loss limit, unless the cluster has a 
   assert.is(await delayOf("a.service", withData("FailoverDelay=0")), 0);
   assert.is(await delayOf("a.service", service("Exclusive=yes")), 0);
   await requests.setLease({ failoverDelayMs: 7_000 }, "default");
-  assert.is(await delayOf("b.service", withData()), 7);
+  // New data wait for the machines, which reconnect after that change.
+  const [delayS] = await Promise.all([delayOf("b.service", withData()), pass(6_000)]);
+  assert.is(delayS, 7);
 });
 
 test("data that were declared before the upgrade get no delay, even when their unit changes", async () => {
