@@ -1,3 +1,4 @@
+import { groupFilter } from "../../schedule/catalog.ts";
 import { firstAnswer } from "../../schedule/hooks.ts";
 import type { View } from "../../schedule/view.ts";
 import { isPart } from "../../unit/unit.ts";
@@ -13,11 +14,17 @@ export const isLongRunning = ({ state, catalog }: View, name: string): boolean =
   !catalog.get(name)?.isOneshot &&
   state.units.get(name)?.desired === "launched";
 
+const guestsInGroup = groupFilter(({ name, fleet }) => fleet.machineOf.length > 0 && !isPart(name));
+/** The units that these guests name in MachineOf=. A move asks about every unit of a group. */
+const hostsOf = new WeakMap<readonly string[], ReadonlySet<string>>();
+
 function hasDependants({ catalog }: View, name: string): boolean {
-  const guests = catalog.group(name).filter((other) => catalog.get(other)?.fleet.machineOf.includes(name));
-  return [...catalog.wanters(name), ...catalog.followers(name), ...catalog.successors(name), ...guests].some(
-    (other) => !isPart(other),
-  );
+  const guests = guestsInGroup(catalog, name);
+  const hosts =
+    hostsOf.get(guests) ?? new Set(guests.flatMap((one) => catalog.get(one)?.fleet.machineOf ?? []));
+  hostsOf.set(guests, hosts);
+  const others = [...catalog.wanters(name), ...catalog.followers(name), ...catalog.successors(name)];
+  return hosts.has(name) || others.some((other) => !isPart(other));
 }
 
 /** Whether nothing depends on the unit, and a service that it accompanies runs on the machine or is about to. */
