@@ -56,7 +56,7 @@ export type ReplicaTask = { readonly location: ReplicaLocation; readonly standby
 /** While replication fails, checks are at least this far apart, in milliseconds. The distance doubles, because a check reads all data. */
 const RECHECK_MS = 60_000;
 
-/** A replica is checked once in each boot of its standby, and when replication fails, for example because the disk was full. */
+/** A replica is checked once in each boot of its standby, and after a failed replication, verification or restore. */
 export function decideReplicaCheck(
   { view, machines, wallMs }: Situation,
   unit: string,
@@ -66,7 +66,7 @@ export function decideReplicaCheck(
   const location = replicaLocationOf(view, unit);
   if (!dataset?.copy || !location || !supports(state, "replica-checks")) return {};
   const { copy, fallback } = dataset;
-  const { at = null, failingSince } = state.backups.get(unit) ?? {};
+  const { at = null, failingSince, verification } = state.backups.get(unit) ?? {};
   const isReady = (machine: string): boolean => machines.get(machine)?.phase === "ready";
   const check = (standby: Standby, savedAt: number | null): Verdict<ReplicaTask> => {
     const bootId = state.machines.get(standby.machine)?.bootId;
@@ -83,9 +83,15 @@ export function decideReplicaCheck(
       ? { task: { do: "set-aside", location, standby: copy } }
       : {};
   }
+  // A service that is placed again with the same standby may have returned because its restore failed.
+  const placedAt = isCurrent(view, unit, dataset) ? state.placements.get(unit)?.since : undefined;
+  const doubtedAt = Math.max(placedAt ?? 0, verification?.problem ? verification.at : 0);
+  // These times may be from a clock that is ahead.
+  if (copy.check.at < doubtedAt)
+    return wallMs < doubtedAt ? { againMs: doubtedAt - wallMs } : check(copy, at);
   if (failingSince === undefined) return {};
   const failingMs = copy.check.at - failingSince;
-  const againMs = failingMs < 0 ? 0 : copy.check.at + Math.max(RECHECK_MS, failingMs) - wallMs;
+  const againMs = (failingMs < 0 ? failingSince : copy.check.at + Math.max(RECHECK_MS, failingMs)) - wallMs;
   return againMs > 0 ? { againMs } : check(copy, at);
 }
 

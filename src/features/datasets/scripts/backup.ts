@@ -209,7 +209,13 @@ const explanations: readonly Explanation[] = [
     code: "backup-damaged",
     says: /backup-damaged:|ciphertext verification failed|invalid data returned|repository contains errors|LoadIndex returned errors|There were \d+ errors|pack \w+: does not exist/i,
     message: "the repository is damaged: the snapshot cannot be fully restored",
-    hint: "check an older snapshot with flotillactl backup verify --snapshot, then switch to a new repository; keep the damaged repository for recovery with restic",
+    hint: "the cluster rebuilds the replica on a standby; otherwise, check an older snapshot with flotillactl backup verify --snapshot, then switch to a new repository; keep the damaged repository for recovery with restic",
+  },
+  {
+    code: "backup-failed",
+    says: /send ioctl failed with -5/,
+    message: "a file of the service cannot be read, because its disk has damaged it",
+    hint: "btrfs scrub names the file in the kernel log; copy it from another directory that flotillactl data list shows, or restore a backup",
   },
   {
     code: "backup-damaged",
@@ -232,7 +238,7 @@ const explanations: readonly Explanation[] = [
     code: "backup-locked",
     says: /repository is already locked/i,
     message: "the repository is locked by another process",
-    hint: "use a separate repository for each service",
+    hint: "wait for that process; if it has died, its lock expires after 30 minutes, or you can run restic unlock --remove-all",
   },
   {
     code: "backup-unreachable",

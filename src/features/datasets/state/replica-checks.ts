@@ -49,6 +49,12 @@ function renewStandby(ctx: ApplyContext, { unit, number }: Replica): Answer {
     ...dataset,
     copy: { machine, number: ++ctx.state.generation, since: ctx.at },
   });
+  const backup = ctx.state.backups.get(unit);
+  if (backup) {
+    // A verification says nothing about the new replica.
+    const { verification: _, ...kept } = backup;
+    ctx.state.backups.set(unit, kept);
+  }
   ctx.changes.units.add(unit);
   ctx.tell({ kind: "copy-place", unit, machine, failed: null });
   return done();

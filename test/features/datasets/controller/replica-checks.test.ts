@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { whyWaiting } from "../../../../src/features/datasets/decisions/placement.ts";
 import { whyUnchecked } from "../../../../src/features/datasets/decisions/replica-checks.ts";
-import { database, unit } from "../decisions/database.ts";
+import { database, saver, unit } from "../decisions/database.ts";
 
 const environment = `"BACKUP_RESTIC=sftp:copy:" BACKUP_COPY= BACKUP_STOPPED=no RESTIC_REPOSITORY=/var/backups/db`;
 
@@ -84,6 +84,33 @@ test("a failed run causes a check", async () => {
   assert.is(checks, 5);
   db.leader.end();
 });
+
+for (const [cause, happen] of Object.entries({
+  "a failed verification": (db) =>
+    db.leader.propose({
+      kind: "verified",
+      unit,
+      by: saver,
+      machine: db.home(unit),
+      snapshot: null,
+      problem: "damaged",
+    }),
+  "a move that returns": (db) => {
+    const { link, become } = db.machines[db.standby().machine];
+    const { start } = link;
+    link.start = async (name) => (name === unit ? (become(name, "failed") ?? "failed") : start(name));
+    return db.move(db.standby().machine);
+  },
+}))
+  test(`${cause} causes a check`, async () => {
+    const db = await replicated();
+    db.link.checkReplica = async () => (db.setAside().length > 0 ? "empty" : damaged());
+    await happen(db);
+    await db.pass(60_000);
+    assert.is(db.setAside().length, 1);
+    assert.ok(db.savedAt() && !db.state.backups.get(unit).verification);
+    db.leader.end();
+  });
 
 test("the snapshot of a unit that does not commit counts only after the leader has synced it", async () => {
   const db = await replicated();
