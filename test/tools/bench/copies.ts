@@ -118,9 +118,8 @@ const onPool = (runs: number, measure: (cluster: Cluster, bed: Bed) => Promise<v
   },
 });
 
-/** The cost of the pool for a database, failovers with little and with much data, and planned moves. */
+/** Failovers with little and with much data, and planned moves. */
 export const copies = onPool(3, async (cluster, bed) => {
-  await measurePoolCost(cluster.rig.machines[0]!, bed);
   await startService(cluster);
   const smallMs = await measureFailovers(cluster, 1, bed);
   await measureMoves(cluster, bed);
@@ -128,7 +127,7 @@ export const copies = onPool(3, async (cluster, bed) => {
   bed.report(`power cut, ${LARGE_MB} MB less 1 MB`, "ms", [largeMs - smallMs], AIM_MS);
 });
 
-/** Parts of `copies`, and the failover without a pool for comparison. */
+/** Parts of `copies` and `dataset`, and the failover without a pool for comparison. */
 export const copiesParts: Readonly<Record<string, Bench>> = {
   "copies-cost": onPool(3, (cluster, bed) => measurePoolCost(cluster.rig.machines[0]!, bed)),
   "copies-move": onPool(5, async (cluster, bed) => {
