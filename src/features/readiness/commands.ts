@@ -191,13 +191,14 @@ function otherProblems({ problems, waiting, failing }: ReadyAnswer): Problem[] {
   return problems.filter((problem) => needsAttention(problem) && !hasSection(problem));
 }
 
-function summarize({ machines }: ReadyAnswer, total: number, lost: readonly string[]): string {
+function summarize({ machines, badBackups }: ReadyAnswer, total: number, lost: readonly string[]): string {
   const [only, another] = machines;
   const what = only && !another ? `the loss of ${shortName(only.machine)}` : "the loss of any one machine";
   if (total === 0) return `No running service would be affected by ${what}`;
   if (lost.length > 0)
     return `${lost.length} of ${total} services would not survive ${what}: ${someOf(lost, NAMED_MAX)}`;
-  return `${total === 1 ? "The only service would survive" : `All ${total} services would survive`} ${what}`;
+  const doubt = badBackups.length > 0 ? ", unless a failover needs a backup that failed verification" : "";
+  return `${total === 1 ? "The only service would survive" : `All ${total} services would survive`} ${what}${doubt}`;
 }
 
 type Group = Pick<GroupLossView, "units" | "projects">;

@@ -83,10 +83,20 @@ export function decideVerification(
   const { at = null, verification } = view.state.backups.get(unit) ?? {};
   if (at === null || machines.get(machine)?.phase !== "ready") return {};
   const waitMs = verification?.problem === null ? verifyMs : Math.min(verifyMs * SOONER, SOONER_MS_MAX);
-  const leftMs = (verification?.at ?? since) + waitMs - wallMs;
+  const isDoubted = (verification?.at ?? 0) < since && mayHaveFailedRestore(view, unit);
+  const leftMs = (isDoubted ? since : (verification?.at ?? since) + waitMs) - wallMs;
   if (leftMs > 0) return { againMs: leftMs };
   if (busy.has(machine)) return { againMs: TURN_MS };
   return { task: { unit, machine, attempt: `${generation}-${verification?.at ?? 0}` } };
+}
+
+/** Whether a service that starts from a repository has returned from a machine on which it never ran. */
+function mayHaveFailedRestore(view: View, unit: string): boolean {
+  const dataset = view.state.newestData.get(unit);
+  const previous = view.state.stays.get(unit)?.at(-2);
+  const { isRestored, standby } = specOf(view.catalog, unit);
+  if (!dataset || !previous || !isRestored || standby || !isCurrent(view, unit, dataset)) return false;
+  return previous.machine !== dataset.machine && (dataset.restoredAt ?? 0) < previous.since;
 }
 
 /** How long replication to a standby must keep failing before the standby is replaced, in milliseconds. */

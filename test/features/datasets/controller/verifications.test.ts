@@ -1,8 +1,10 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { decideVerification } from "../../../../src/features/datasets/decisions/replication.ts";
 import type { BackupOperation } from "../../../../src/features/datasets/scripts/backup-commands.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import { leading } from "../../../core/leader/leading.ts";
+import { database, saver, unit } from "../decisions/database.ts";
 
 const TENTH_MS = 600_000;
 const snapshots = JSON.stringify([{ short_id: "1234abcd", time: "2026-01-01T00:00:00Z" }]);
@@ -43,6 +45,22 @@ test("the first one is due after a tenth of the time, the next one after all of 
   assert.is(asked.length, 1);
   await pass(120_000);
   assert.is(asked.length, 2);
+});
+
+test("one is due at once after a move that has returned, and not after one that succeeded", async () => {
+  const db = await database({ backupOptions: "BackupVerify=7d\n" });
+  const isDue = () => decideVerification(db.leader.situation(), saver, new Set()).task !== undefined;
+  await db.move("m2");
+  assert.equal([db.home(unit), isDue()], ["m2", false]);
+  const { link, become } = db.machines["m3"];
+  const { start } = link;
+  link.start = async (name) => (name === unit ? (become(name, "failed") ?? "failed") : start(name));
+  link.markData = async () => "unmarked";
+  db.machines["m2"].link.markData = async () => "kept";
+  await db.move("m3");
+  await db.pass(30_000);
+  assert.equal([db.home(unit), isDue()], ["m2", true]);
+  db.leader.end();
 });
 
 test("a failure is told once, and tried again sooner", async () => {

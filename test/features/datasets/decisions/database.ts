@@ -11,6 +11,8 @@ interface Setup {
   readonly environment?: string;
   /** Lines in [X-Flotilla] of the backup and restore units. */
   readonly helperOptions?: string;
+  /** Further lines there, for the backup unit alone. */
+  readonly backupOptions?: string;
   /** Whether a first backup is taken. Default: true. */
   readonly isSaved?: boolean;
 }
@@ -19,6 +21,7 @@ export function unitsOf({
   name = "db",
   options = "",
   helperOptions = "",
+  backupOptions = "",
   environment = "BACKUP_STOPPED=no",
 }: Setup) {
   const oneshot = "[Service]\nType=oneshot\nExecStart=/bin/x\nEnvironment=BACKUP_DIRECTORY=/var/lib/db\n";
@@ -26,7 +29,7 @@ export function unitsOf({
   return {
     service: `[Unit]\nRequires=${name}-restore.service\n[Service]\nExecStart=/bin/db\n[X-Flotilla]\nExclusive=yes\n${options}\n`,
     restore: `${oneshot}RemainAfterExit=yes\n${follows}Restore=${name}.service\n`,
-    backup: `${oneshot}Environment=${environment}\n${follows}Backup=${name}.service\nBackupMaxAge=1min\n`,
+    backup: `${oneshot}Environment=${environment}\n${follows}Backup=${name}.service\nBackupMaxAge=1min\n${backupOptions}`,
   };
 }
 
