@@ -5,9 +5,9 @@ import { hostname, tmpdir } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { programText, programWithInput } from "../../../src/features/datasets/scripts/program.ts";
-import { resticFunction } from "../../../src/template/filter.ts";
+import { resticFunction, resticThroughLogin } from "../../../src/template/filter.ts";
 import { shellScript } from "../../../src/util/shell-script.ts";
-import { missing, skipFileIf } from "../../needs.ts";
+import { missing, skipFileIf, testUnless } from "../../needs.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 
 // Locks, commits and checks of a repository, with this host's restic and without machines.
@@ -118,6 +118,26 @@ test("a damaged replica behind a link is set aside on its own disk", () => {
   assert.is(examine(), "empty");
   assert.match(shell("ls repository/damaged-*"), "config");
 });
+
+testUnless(missing("/usr/lib/openssh/sftp-server"))(
+  "a run ends when it loses the connection to its standby",
+  () => {
+    const server = "/usr/lib/openssh/sftp-server";
+    const run = (definition, ssh) => {
+      shell(
+        'mkdir -p bin; printf "#!/bin/bash\\n%s\\n" "$1" >bin/ssh; chmod +x bin/ssh; echo 1 >lock.clean',
+        ssh,
+      );
+      const settings = 'PATH=$PWD/bin:$PATH BACKUP_COPY=1 BACKUP_HOST=standby BACKUP_RESTIC="$1"';
+      return attempt(`${settings} timeout -s KILL 60 sh -ec "$2" sh save`, definition, saver);
+    };
+    for (const definition of [resticFunction([], "key"), resticThroughLogin("key")]) {
+      assert.is(run(definition, `exec ${server}`).status, 0);
+      const { status, output } = run(definition, `dd bs=1 count=1000 status=none | ${server}`);
+      assert.ok(status !== 0 && output.includes("backup-disconnected"), output);
+    }
+  },
+);
 
 test("a torn cache does not fail the backups after a reboot", () => {
   save("second");

@@ -225,7 +225,7 @@ const explanations: readonly Explanation[] = [
   },
   {
     code: "backup-unreachable",
-    says: /^ssh: connect to host/m,
+    says: /^ssh: connect to host|backup-disconnected:/m,
     message: "the standby machine is unreachable",
     hint: "flotillactl list-units --fields unit,backup shows the standby; if it is permanently lost, run flotillactl machine confirm-dead",
   },

@@ -12,7 +12,20 @@ use_restic() {
   # The definition may extend the address, and a new shell must begin with the original.
   # shellcheck disable=SC2034
   configured_repository=${RESTIC_REPOSITORY:-}
+  [ -z "${BACKUP_HOST:-}" ] || watch_connection
   eval "${BACKUP_RESTIC:-}"
+}
+
+# restic never reconnects, but from 0.17 on it retries for 15 minutes, in which no other run can begin. This replaces the SSH command
+# in the unit's definition with one that ends restic, unless restic has closed the connection itself. It also skips the output of
+# the standby's login shell: SFTP begins with a NUL byte.
+# shellcheck disable=SC2016,SC2089,SC2090 # bash evaluates the text
+watch_connection() {
+  BACKUP_TRANSPORT='exec 3<&0; ssh "$@" | { read -r -d "" _ && printf "\000" && cat || exit; timeout 2 cat <&3 >/dev/null && exit;
+    echo "backup-disconnected: the connection to the standby was lost" >&2; sleep 1; kill -KILL $PPID; }'
+  BACKUP_RESTIC=$(printf '%s\n' "${BACKUP_RESTIC:-}" |
+    sed -E "s/sftp.command=(ssh|bash -c '[^']*' bash) -F none/sftp.command=bash -c 'eval \\\\\$BACKUP_TRANSPORT' bash -F none/")
+  export BACKUP_TRANSPORT BACKUP_RESTIC
 }
 
 # restic does not sync its cache either, and some versions keep failing on a torn file. This runs once in each boot.
