@@ -20,7 +20,12 @@ case $store in
   ;;
 *)
   [ -n "$(find "$store" -path '*/snapshots/*' -type f)" ] || finish none
-  RESTIC_PASSWORD=$2 restic --repo "$store" --no-lock --no-cache --quiet restore latest --target "$copy" >&2
+  # A run that is under way may have a snapshot with the tag unchecked/db, which no restore selects.
+  if ! output=$(RESTIC_PASSWORD=$2 restic --repo "$store" --no-lock --no-cache --quiet restore latest --tag db --target "$copy" 2>&1); then
+    case $output in *'no snapshot found'*) finish none ;; esac
+    echo "$output" >&2
+    exit 1
+  fi
   ;;
 esac
 
