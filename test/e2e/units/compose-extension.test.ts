@@ -131,4 +131,29 @@ test("a service is renamed once its former unit is gone, and keeps its volume", 
   assert.match(await inside("www", "cat /site/index.html"), "two");
 });
 
+test("an address follows its project, whose hooks run and whose private files arrive", async () => {
+  const address = first.address.replace(/\d+$/, "50");
+  mkdirSync(`${project}/certs`);
+  writeFileSync(`${project}/certs/key`, "private\n", { mode: 0o600 });
+  const text = composeFile("www")
+    .replace("{ backup:", `{ address: ${address}/24, failover_delay: 7s, backup:`)
+    .replace(
+      '["site:/site"]',
+      `["site:/site", "./certs:/certs:ro"]
+    post_start: [{ command: "sh -c 'cat /certs/key >>/site/hooks'" }]
+    pre_stop: [{ command: "sh -c 'echo stopping >>/site/hooks'" }]`,
+    );
+  writeFileSync(`${project}/compose.yaml`, text);
+  const { code, stdout, stderr } = await ctl(["apply", project]);
+  assert.is(code, 0, stderr);
+  assert.match(stdout + stderr, `${address}:8080`);
+  await expect("move", "blog");
+  assert.match(await (await fetch(`http://${address}:8080/hooks`)).text(), /private\nstopping\nprivate\n$/);
+  const machine = await home("blog.service");
+  assert.match(
+    await machine.exec("systemctl", "show", "-P", "Slice", "blog-www.service"),
+    "flotilla.7s.slice",
+  );
+});
+
 test.run();
