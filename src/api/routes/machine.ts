@@ -106,9 +106,9 @@ export const machineRoutes = [
     summary: "Test a machine's fencing device",
     body: fenceTestRequest,
     answer: fenceTestAnswer,
-    handle: async ({ leading: { leader, consensus }, path, body: { off } }) => ({
+    handle: async ({ leading: { leader, consensus }, path, body: { off }, key }) => ({
       member: consensus.id,
-      ...(await leader.fencing.test(path.id, off)),
+      ...(await leader.fencing.test(path.id, off, key)),
     }),
   }),
   route("POST /v1/machines/:id/confirm-dead", "admin", {

@@ -39,8 +39,11 @@ export interface Fencing {
   underWay(machine: string): string | undefined;
   /** Checks that a device reports its machine as on. */
   check(device: FenceDevice): Promise<FenceTest>;
-  /** Tests a machine's device. With `isOff`, the machine is powered off and on again. */
-  test(machine: string, isOff: boolean): Promise<FenceTest>;
+  /**
+   * Tests a machine's device. With `isOff`, the machine is powered off and on again. A client that was connected through that
+   * machine repeats its request with the same `key`, and gets the result of the same test.
+   */
+  test(machine: string, isOff: boolean, key: string): Promise<FenceTest>;
   end(): void;
 }
 
@@ -66,6 +69,7 @@ export function createFencing({ context, operate, isReady }: FencingOptions): Fe
   const over = new AbortController();
   const watches = new Map<string, AbortController>();
   const busy = new Map<string, string>();
+  const lastTests = new Map<string, { readonly key: string; readonly result: Promise<FenceTest> }>();
 
   /** The machine, if it is away and another machine is ready to take over its units. */
   const candidate = (id: string): MachineRecord | undefined => {
@@ -112,6 +116,13 @@ export function createFencing({ context, operate, isReady }: FencingOptions): Fe
     await sleep(clock, view.state.machines.get(id)?.fence?.delayMs ?? 0);
     while (!signal.aborted) await sleep(clock, await attempt(id, signal));
   };
+  const runTest = async (id: string, device: FenceDevice, isOff: boolean): Promise<FenceTest> => {
+    const power = powerControl(device, operate, over.signal);
+    if (!isOff) return testDevice(power);
+    const result = await testDevice(power, () => findSignOfLife(context, id));
+    await report(id, `fencing device test: ${result.problem ?? "powered off and on"}`);
+    return result;
+  };
 
   const begin = (id: string): void => {
     if (watches.has(id) || over.signal.aborted) return;
@@ -136,7 +147,9 @@ export function createFencing({ context, operate, isReady }: FencingOptions): Fe
     },
     underWay: (id) => busy.get(id),
     check: (device) => testDevice(powerControl(device, operate, over.signal)),
-    test: async (id, isOff) => {
+    test: async (id, isOff, key) => {
+      const last = lastTests.get(id);
+      if (last?.key === key) return last.result;
       const device = view.state.machines.get(id)?.fence;
       if (!device)
         throw new FlotillaError("fence-missing", "the machine has no fencing device", {
@@ -145,15 +158,9 @@ export function createFencing({ context, operate, isReady }: FencingOptions): Fe
         });
       if (busy.has(id)) throw new FlotillaError("fence-busy", `the machine is ${busy.get(id)}`, { at: id });
       busy.set(id, "being tested");
-      try {
-        const power = powerControl(device, operate, over.signal);
-        if (!isOff) return await testDevice(power);
-        const result = await testDevice(power, () => findSignOfLife(context, id));
-        await report(id, `fencing device test: ${result.problem ?? "powered off and on"}`);
-        return result;
-      } finally {
-        busy.delete(id);
-      }
+      const result = runTest(id, device, isOff).finally(() => busy.delete(id));
+      lastTests.set(id, { key, result });
+      return result;
     },
     end: () => over.abort(),
   };

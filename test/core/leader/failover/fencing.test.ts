@@ -148,7 +148,7 @@ test("a trial asks for the status; a real one switches off, listens, and switche
   const { now, context, fencing, done, begin, events } = situation({ delayMs: 60_000 });
   await begin();
   const trial = async (isOff: boolean) => {
-    const tried = fencing.test("m1", isOff);
+    const tried = fencing.test("m1", isOff, crypto.randomUUID());
     await context.clock.advance(context.clock.now() + 1_000);
     return tried;
   };
@@ -164,6 +164,17 @@ test("a trial asks for the status; a real one switches off, listens, and switche
     "the device appears to control a different machine: b can reach the machine",
   );
   assert.equal(done, ["status", "off", "status", "on"], "and that is switched on again");
+});
+
+test("a client that repeats its request gets the result of its first test", async () => {
+  const { context, fencing, done, begin } = situation({ delayMs: 60_000 });
+  await begin();
+  const attempts = [fencing.test("m1", true, "key"), fencing.test("m1", true, "key")];
+  assert.match(await fencing.test("m1", true, "other").then(String, String), "is being tested");
+  await context.clock.advance(context.clock.now() + 1_000);
+  attempts.push(fencing.test("m1", true, "key"));
+  for (const { problem } of await Promise.all(attempts)) assert.is(problem, null);
+  assert.equal(done, ["status", "off", "status", "on", "status"]);
 });
 
 test("a machine that is off is not reported as on because its units have changed meanwhile", async () => {
