@@ -62,8 +62,10 @@ export const loginServices: readonly string[] = logins.flatMap(({ pamServices })
 
 /** What a service's Exec lines and PAMName= start outside its cgroup, as far as the lines show it. Scripts are not read. */
 export function readOutsiders(ctx: ParseContext): readonly Outsider[] {
-  const ofCommands = assignmentsIn(ctx, "Service")
-    .filter(({ key }) => key.startsWith("Exec"))
+  const lines = assignmentsIn(ctx, "Service").filter(({ key }) => key.startsWith("Exec"));
+  const ownContainers = lines.flatMap(({ value }) => ownContainerOf(value) ?? []);
+  const ofCommands = lines
+    .filter(({ value }) => !runsIn(ownContainers, value))
     .flatMap((assignment) => {
       const commands = commandsIn(assignment.value);
       const started = commands.flatMap((words) => outsiderOf(ctx, assignment, words) ?? []);
@@ -71,6 +73,26 @@ export function readOutsiders(ctx: ParseContext): readonly Outsider[] {
     });
   const pam = lastOf(ctx, "Service", "PAMName");
   return pam ? [...ofCommands, loginAt(pam.line, "PAMName=", [pam.text])] : ofCommands;
+}
+
+/** The arguments of a line that consists of `podman SUBCOMMAND`; none for any other line. */
+function podmanArguments(line: string, subcommand: string): readonly string[] {
+  const [program = "", given, ...rest] = commandsIn(line)[0] ?? [];
+  return baseName(program) === "podman" && given === subcommand && !rest.includes(";") ? rest : [];
+}
+
+/** The name of the container that a line starts within the unit's cgroup. */
+function ownContainerOf(line: string): string | undefined {
+  const words = podmanArguments(line, "run");
+  return optionOf(words, "--cgroups") === "split" ? optionOf(words, "--name") : undefined;
+}
+
+/** Whether a line runs its command in one of these containers, and so in that container's cgroup. */
+function runsIn(containers: readonly string[], line: string): boolean {
+  const target = podmanArguments(line, "exec").find(
+    (word) => !/^(--[\w-]+=|(--privileged|-[it]+)$)/.test(word),
+  );
+  return target !== undefined && containers.includes(target);
 }
 
 function loginsIn(commands: readonly (readonly string[])[], line: number): Outsider[] {

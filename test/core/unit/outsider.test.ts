@@ -31,6 +31,15 @@ test("what stays in the unit's cgroup, or starts nothing, is none", () => {
   assert.equal(commands("ExecStart=/usr/bin/machinectl list"), []);
 });
 
+test("a command in the unit's own container stays in the unit's cgroup", () => {
+  const run = "ExecStart=/usr/bin/podman run --name web --cgroups=split nginx";
+  assert.equal(commands(run, "ExecStop=-podman exec --user=root --privileged web sh -c 'at now'"), []);
+  for (const other of ["podman exec db web", "podman exec --user web db x", "docker exec web x"])
+    assert.is(commands(run, `ExecStop=${other}`).length, 1, other);
+  assert.is(commands("ExecStart=podman run --name web nginx", "ExecStop=podman exec web x").length, 2);
+  assert.equal(commands(run, "ExecStop=podman exec web x ; systemd-run y"), ["podman exec"]);
+});
+
 test("the line that would mend it is shown, and what is in the slice is known", () => {
   const [docker] = outsiders("ExecStart=/usr/bin/docker run --name web-%i -v /srv/d:/d nginx");
   assert.is(docker?.line, 2);

@@ -91,8 +91,9 @@ test("a project starts in order, and its values arrive as they were written", as
   );
   const output = await apply();
   assert.equal(
-    output.match(/^Warning: .*/gm)?.map((line) => /compose.yaml:\d+: \S+ makes/.test(line)),
-    [true],
+    output.match(/^Warning: .*/gm)?.map((line) => /compose.yaml:\d+: (\S+ makes|.*OCTAL)/.test(line)),
+    [true, true],
+    output,
   );
   const expected = [...words, 's3 $cr%et"'].map((word) => `<${word}>`).join("");
   assert.is(await inside("db", "cat /tmp/words"), expected);
