@@ -170,6 +170,7 @@ const HOOK_PARTS = [
   "report",
   "databases",
   "unlogged",
+  "pool",
   "rebuild",
   "serve",
   "hook",
@@ -187,13 +188,18 @@ export function builtInHookScript(): NonNullable<typeof builtIn> {
 }
 
 /** Adds the built-in hook to the files of an instance that uses it. It is not stored, so a new release updates it. */
-function withBuiltInHook({ catalog }: View, record: UnitRecord): UnitRecord {
-  if (catalog.get(record.name)?.flotilla.primary?.hook !== builtInHook) return record;
+function withBuiltInHook({ catalog, state }: View, record: UnitRecord, machine: string): UnitRecord {
+  const primary = catalog.get(record.name)?.flotilla.primary;
+  if (primary?.hook !== builtInHook) return record;
   const { text, version } = builtInHookScript();
-  const file = { kind: "file", name: HOOK_FILE, text, mode: 0o600, isSecret: false } as const;
+  const single = state.newestData.get(singleServiceOf(primary.template));
+  const pooled = single?.machine === machine && single.paths?.mounts ? [single.paths.directory] : [];
+  const files = [{ name: HOOK_FILE, text }, ...pooled.map((text) => ({ name: "pool-dataset", text }))].map(
+    (file) => ({ kind: "file", ...file, mode: 0o600, isSecret: false }) as const,
+  );
   // Files are pushed again only when their version differs from that on the machine.
-  const filesVersion = (record.filesVersion ?? 0) + version;
-  return { ...record, files: [...(record.files ?? []), file], filesVersion };
+  const filesVersion = (record.filesVersion ?? 0) + version + pooled.length;
+  return { ...record, files: [...(record.files ?? []), ...files], filesVersion };
 }
 
 /** The shell command to which the cluster appends a verb and its arguments. */
@@ -208,5 +214,5 @@ declare module "../../core/machine/link.ts" {
 
 export const hooks: ScriptHooks = {
   operations,
-  extendUnit: (view, record) => ({ record: withBuiltInHook(view, record) }),
+  extendUnit: (view, record, machine) => ({ record: withBuiltInHook(view, record, machine) }),
 };

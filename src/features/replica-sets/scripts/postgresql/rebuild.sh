@@ -17,6 +17,7 @@ rebuild() {
     adopt)
       add_replication_role "$PG_DIRECTORY"
       preserve_unlogged
+      set_pool_dataset_aside
       ;;
     staged)
       # The directory is gone if an earlier attempt was interrupted after the swap.

@@ -35,6 +35,7 @@ set_up() {
     fail postgresql-missing "$PG_PROGRAMS/postgres not found on this machine: install PostgreSQL, or set the template's programs parameter"
   version=$(major_version "$PG_PROGRAMS")
   [ "$version" -ge 15 ] || fail postgresql-version "replication requires PostgreSQL 15 or later, but $PG_PROGRAMS contains version $version"
+  copy_from_pool
   if [ -L "$PG_DIRECTORY" ] || mountpoint -q "$PG_DIRECTORY"; then
     fail postgresql-directory "$PG_DIRECTORY is a link or a mount point: use a subdirectory instead"
   fi
