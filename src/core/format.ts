@@ -43,6 +43,7 @@ export const introducedIn = {
   "systemd-spellings": 11,
   "dry-run": 11,
   "pinned-images": 11,
+  "project-storage": 12,
   "replica-checks": 12,
   "supplied-programs": 12,
   "earlier-failures": 12,

@@ -11,6 +11,8 @@ import { describeError, FlotillaError } from "../../util/error.ts";
 import { inKnownOrder } from "./decisions/order.ts";
 import { isQuadlet, parseGenerated, type QuadletFile, serviceOf, unitOfGenerated } from "./options.ts";
 import { imageRoute } from "./routes/image.ts";
+import { storageRoute } from "./routes/storage.ts";
+import { type InspectedPath, inspectPaths } from "./scripts/inspect-paths.ts";
 import { type Generation, generateQuadlets } from "./scripts.ts";
 
 /** A plain file name, or a drop-in with its folder: `web.container.d/10-x.conf`. */
@@ -47,9 +49,12 @@ const routes = [
     handle: ({ leading, body }) => leading.machineRequests.quadlet(leading.leader, body.files),
   }),
   imageRoute,
+  storageRoute,
 ];
 
 const machineRequests = (to: ConnectOptionsOf) => ({
+  inspectPaths: (machine: MachineRecord, paths: readonly string[]): Promise<InspectedPath[]> =>
+    overSsh(to(machine), (connection) => inspectPaths(connection, paths)),
   /** Has podman on a machine generate services from Quadlet files. */
   quadlet: async ({ view }: Leader, files: readonly QuadletFile[]): Promise<QuadletAnswer> => {
     const answer = await generateOn([...view.state.machines.values()], files, (machine) =>

@@ -82,6 +82,13 @@ export const acceptDataLoss = ({ leader }: RequestContext, unit: string, key: st
 export const forgetDataset = ({ leader }: RequestContext, unit: string, key: string): Promise<void> =>
   proposeInTurn(leader, key, () => forgetCommand(leader, unit, key));
 
+export const recordImport = (
+  { leader }: RequestContext,
+  unit: string,
+  machine: string,
+  key: string,
+): Promise<void> => proposeInTurn(leader, key, () => ({ kind: "import-dataset", unit, machine }));
+
 function acceptLossCommand(view: View, unit: string, key: string): Command {
   const command: Command = { kind: "accept-data-loss", unit };
   if (view.state.answers.has(key) || whyWaiting(view, unit) !== undefined) return command;
@@ -264,7 +271,9 @@ async function warningsOfExistingFiles(
     const { name, fleet, flotilla } = unit;
     if (!flotilla.data || fleet.machineId !== undefined || view.state.units.has(name)) return [];
     const { directories } = flotilla.data;
-    return formerLayout(view, name, directories) ? [] : directories.map((directory) => ({ unit, directory }));
+    return view.state.newestData.get(name)?.stay === 0 || formerLayout(view, name, directories)
+      ? []
+      : directories.map((directory) => ({ unit, directory }));
   });
   const ask = createAsk(
     leader,
@@ -364,7 +373,7 @@ function remedyFor(
   const { kind, text, target = "" } = directory;
   if (kind === "data") return remedyForUnsaved(catalog, unit.name, text);
   if (unit.compose)
-    return "use a named volume or a relative directory under volumes, which are replicated; if the service only reads it, add :ro";
+    return "declare it replicated, shared or disposable in x-flotilla.paths; if the service only reads it, add :ro";
   if (kind === "volume" || kind === "container") {
     // StateDirectory= would give the files back to root, whichever user the container has.
     const path = `/var/lib/${unit.name.replace(/\.service$/, "")}${target.replace(/[^\w.]+/g, "-")}`;

@@ -18,6 +18,7 @@ operate  POST   /v1/status
 operate  GET    /v1/journal
 operate  POST   /v1/quadlet
 operate  POST   /v1/images
+operate  POST   /v1/projects/:name/storage
 read     POST   /v1/units/check
 read     POST   /v1/dry-run
 operate  GET    /v1/drift
@@ -57,6 +58,7 @@ operate  POST   /v1/backups
 operate  POST   /v1/backups/into
 operate  GET    /v1/datasets
 operate  POST   /v1/datasets/:name/accept-loss
+operate  POST   /v1/datasets/:name/import
 operate  POST   /v1/datasets/:name/upgrade
 admin    POST   /v1/datasets/:name/delete-directory
 admin    DELETE /v1/datasets/:name

@@ -3,11 +3,13 @@ import { basename, join, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { isUnitFile } from "../../../cli/arguments/unit-args.ts";
+import type { Session } from "../../../cli/session.ts";
 import { readText } from "../../../cli/units/local-unit.ts";
 import type { Warning } from "../../../cli/units/resolve.ts";
 import { matchesUnit } from "../../../cli/units/selection.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { convertIn, type StagedProject, stageProject } from "../../containers/commands/compose.ts";
+import { surveyStorage } from "../../containers/commands/compose-storage.ts";
 import { projectOf } from "../../containers/options/compose.ts";
 import { isQuadlet, serviceOf } from "../../containers/options.ts";
 import { createBoundary, readTree, type SourceUnit, type Tree } from "./directory.ts";
@@ -39,14 +41,14 @@ export async function readComposeTree(
   found: readonly string[],
   known: readonly UnitView[],
   allowed: readonly string[],
-  signal: AbortSignal,
+  { client, signal }: Pick<Session, "client" | "signal">,
 ): Promise<ComposeTree> {
   const [file = "", ...others] = found;
   const at = join(directory, file);
   const boundary = createBoundary([directory, ...allowed]);
   const present = known.filter(({ isDestroyed }) => !isDestroyed);
   const deployed = new Map(present.map(({ name, text = "" }) => [name, text]));
-  const conversion = convertIn(directory, file, boundary, { deployed });
+  let conversion = convertIn(directory, file, boundary, { deployed });
   const members = present.filter((unit) => projectOf(unit) === conversion.name).map(({ name }) => name);
   const skipped = new Set(conversion.directories.map((path) => resolve(directory, path)));
   const own = await readTree(directory, allowed, skipped);
@@ -74,6 +76,9 @@ export async function readComposeTree(
       withoutTemporaryPaths: (same) => same,
     };
   }
+  const { name, questions } = conversion;
+  const survey = questions.length > 0 ? await surveyStorage(client, name, questions) : undefined;
+  if (survey) conversion = convertIn(directory, file, boundary, { deployed, survey });
   const staged = await stageProject(directory, conversion, present, signal);
   const listStaged = (): string[] =>
     readdirSync(staged.directory).map((name) => join(staged.directory, name));
@@ -105,7 +110,7 @@ export async function readComposeTree(
       const volumes = new Map(
         all.map(({ unit }) => [unit.name.replace(/@?\.service$/, ""), unit.flotilla.image?.volumes ?? []]),
       );
-      const next = convertIn(directory, file, boundary, { deployed, imageVolumes: volumes });
+      const next = convertIn(directory, file, boundary, { deployed, survey, imageVolumes: volumes });
       const isSame = isDeepStrictEqual([next.files, next.findings], [conversion.files, conversion.findings]);
       return isSame ? undefined : treeOf(staged.revise(next));
     },

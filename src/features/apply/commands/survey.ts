@@ -177,7 +177,7 @@ async function readDirectory(
     return { known, tree };
   }
   const [known, { readComposeTree }] = await Promise.all([listing, import("./compose.ts")]);
-  const compose = await readComposeTree(directory, found, known, allowed, signal);
+  const compose = await readComposeTree(directory, found, known, allowed, { client, signal });
   // A build may have taken minutes.
   return { known: (await client.units({ text: true })).units.map(withText), tree: compose.tree, compose };
 }

@@ -39,7 +39,7 @@ function reading<T>(path: string, read: () => T): T {
 
 const placeholders = [".gitkeep", ".keep", ".gitignore"];
 
-const importAdvice = "if it is data, move it into the project's dataset: see docs/reference/compose.md";
+const importAdvice = "if it is data, leave it out of this directory, and use flotillactl data import";
 
 /** The data directory of a database usually belongs to another user. */
 function namesIn(directory: string): string[] {
@@ -55,7 +55,13 @@ function inspect(path: string): Entry | undefined {
   if (!stats && lstatSync(path, { throwIfNoEntry: false })) throw new Error("it is a broken symbolic link");
   if (!stats) return undefined;
   if (stats.isFile())
-    return { kind: "file", bytes: stats.size, isExecutable: (stats.mode & 0o100) !== 0, isEmpty: false };
+    return {
+      kind: "file",
+      bytes: stats.size,
+      isExecutable: (stats.mode & 0o100) !== 0,
+      isPrivate: (stats.mode & 0o004) === 0,
+      isEmpty: false,
+    };
   if (!stats.isDirectory()) throw new Error("it is neither a file nor a directory");
   const isEmpty = namesIn(path).every((name) => placeholders.includes(name));
   return { kind: "directory", bytes: 0, isExecutable: false, isEmpty };
@@ -66,7 +72,7 @@ export function convertIn(
   directory: string,
   file: string,
   expectInside: Boundary = () => {},
-  cluster: Pick<ProjectFiles, "imageVolumes" | "deployed"> = {},
+  cluster: Pick<ProjectFiles, "imageVolumes" | "deployed" | "survey"> = {},
 ): Conversion {
   const label = (path: string): string => pathIn(directory, path);
   const checked = <T>(path: string, read: (path: string) => T): T => {

@@ -9,7 +9,7 @@ import { FlotillaError } from "../../../util/error.ts";
 import { checksumOf } from "../../artifacts/commands/checksum.ts";
 import type { Conversion } from "../decisions/compose/convert.ts";
 import { header, type OutputFile } from "../decisions/compose/unit.ts";
-import { isQuadlet, quadletDirectory } from "../options.ts";
+import { isQuadlet, quadletDirectory, serviceOf } from "../options.ts";
 import {
   checksumOfArchive,
   convertIn,
@@ -32,7 +32,9 @@ export async function renderCompose(path: string, { output, diff }: Options): Pr
       "the output directory must not be that of the Compose file",
       "apply would find each unit twice",
     );
-  const conversion = convertIn(directory, basename(path));
+  const conversion = convertIn(directory, basename(path), undefined, {
+    deployed: await readRendered(output),
+  });
   const { listings, findings: ofArchives } = listArchives(directory, conversion);
   const findings = [...conversion.findings, ...ofArchives];
   refuseFindings(findings, "error");
@@ -73,6 +75,15 @@ export async function renderCompose(path: string, { output, diff }: Options): Pr
     tell(
       `Note: without a cluster, copy the files to ${quadletDirectory}, and run systemctl enable --now ${group}`,
     );
+}
+
+/** The units of an earlier run, by service. Their data must stay where they are. */
+async function readRendered(output: string | undefined): Promise<Map<string, string>> {
+  const units = new Map<string, string>();
+  if (output === undefined || !existsSync(join(output, "/"))) return units;
+  for (const name of readdirSync(output).filter(isQuadlet))
+    units.set(serviceOf(name), (await readText(join(output, name))) ?? "");
+  return units;
 }
 
 const isUnit = (name: string): boolean => isQuadlet(name) || name.endsWith(".service");

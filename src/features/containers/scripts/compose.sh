@@ -67,7 +67,7 @@ is_empty() {
 
 # Changes to a directory of the dataset, and locks it. A container may have put a link in the place of one of its parents.
 enter() {
-  top=$(printf '%s\n' "$1" | cut -d/ -f1-5)
+  top=$(dataset_of "$1")
   # Otherwise the project would run, and its first snapshot would fail.
   case $0 in /run/flotilla-files/*) command -v restic >/dev/null || [ "$(stat -fc %T "$top")" = btrfs ] || need_package restic ;; esac
   [ "$(realpath -m "$1")" = "$(realpath "$top")${1#"$top"}" ] || fail "$1 is behind a symbolic link"
@@ -87,9 +87,10 @@ fetch() {
 # volume DIRECTORY --image=IMAGE TARGET gives an empty volume the files and the owner of TARGET in the image, as Docker does.
 # A volume that has files is never changed. Podman's own volumes would be chowned again on every new machine.
 volume() {
+  expect_new "$1"
   [ -d "$1" ] && is_new='' || is_new=yes
   enter "$1"
-  unfinished=$top/unfinished-$(printf %s "$1" | sha256sum | cut -c1-16)
+  unfinished=$top/unfinished-$(digest_of "$1")
   [ -e "$unfinished" ] || is_empty . || return 0
   image=${2#--image=}
   fetch "$image"
@@ -113,7 +114,8 @@ volume() {
 
 # empty_volume DIRECTORY --image=IMAGE TARGET [OWNER] is like volume, but copies no files.
 empty_volume() {
-  [ ! -d "$1" ] || return 0
+  [ ! -e "$1" ] || return 0
+  expect_new "$1"
   is_bare=yes
   if [ $# = 3 ]; then volume "$@"; else enter "$1" && chown "$4" .; fi
 }

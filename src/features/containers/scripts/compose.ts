@@ -3,6 +3,8 @@ import { shellScript } from "../../../util/shell-script.ts";
 const parts = [
   "util/durable.sh",
   "features/containers/scripts/pull.sh",
+  "features/containers/scripts/path-state.sh",
+  "features/containers/scripts/compose-data.sh",
   "features/containers/scripts/compose.sh",
 ] as const;
 

@@ -66,6 +66,7 @@ function uncoveredStateOf(catalog: Catalog, name: string): StateDirectory[] {
   const covered = [
     ...needed.flatMap(({ mount }) => mount?.where ?? []),
     ...restoredDirectoriesOf(catalog, unit),
+    ...unit.exemptPaths,
   ];
   return unit.ownState
     .flatMap((directory) => locate(directory, needed))

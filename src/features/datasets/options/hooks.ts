@@ -19,6 +19,7 @@ import {
 import { type DataOptions, derivedNames, formatOfData, isDerived, readData } from "./data.ts";
 import { describeKinds, kindNames } from "./kinds.ts";
 import {
+  readExemptPaths,
   readOwnState,
   readVolumeDefinitions,
   type StateDirectory,
@@ -48,6 +49,8 @@ declare module "../../../core/unit/unit.ts" {
   interface Unit {
     /** The directories in which the service keeps state. */
     readonly ownState: readonly StateDirectory[];
+    /** The directories that need not follow the service. */
+    readonly exemptPaths: readonly string[];
     readonly volumeDefinitions: readonly VolumeDefinition[];
   }
 }
@@ -240,6 +243,7 @@ export const hooks: OptionHooks = {
   options,
   readUnit: (ctx) => ({
     ownState: readOwnState(ctx),
+    exemptPaths: readExemptPaths(ctx),
     volumeDefinitions: readVolumeDefinitions(ctx),
     // Backup and restore units have no setup of their own: they act briefly on behalf of their service.
     ...((hasOption(ctx, "Backup") || hasOption(ctx, "Restore")) && { setup: undefined }),

@@ -9,6 +9,7 @@ import {
 import { commandAt } from "../../../core/unit/side-effects.ts";
 import { isBelow, normalizePath, splitWords } from "../../../core/unit/values.ts";
 import { artifactDirectory } from "../../artifacts/options.ts";
+import { LOCATION_KEY, machinePathOf, parseLocation } from "../../containers/options/location.ts";
 
 // Finds the directories in which a service keeps state, from its unit options and its command lines. These include the command
 // lines of podman, docker and nerdctl, into which Quadlet files are converted.
@@ -315,6 +316,18 @@ export const readVolumeDefinitions = (ctx: ParseContext): VolumeDefinition[] =>
 export const isTemporary = (path: string): boolean =>
   temporaryDirectories.some((directory) => isBelow(path, directory));
 
+const isOfMachine = (path: string): boolean =>
+  /^\/$|^%d|\.sock(et)?$/.test(path) || machineFiles.some((file) => isBelow(path, file));
+
+export const mayHoldState = (path: string): boolean => !isTemporary(path) && !isOfMachine(path);
+
+/** The paths that a Compose file declares shared or disposable. */
+export const readExemptPaths = (ctx: ParseContext): string[] =>
+  listOf(ctx, "Unit", LOCATION_KEY)
+    .flatMap(({ value }) => parseLocation(value) ?? [])
+    .filter(({ kind }) => kind === "shared" || kind === "disposable")
+    .map(machinePathOf);
+
 function plain(ctx: ParseContext, path: string, line: number): StateDirectory[] {
   const text = normalizePath(path);
   if (text === undefined) return [];
@@ -369,8 +382,7 @@ function mounted(ctx: ParseContext, mount: ContainerMount, line: number, runtime
   if (source.kind !== "bind") return { target };
   // A path with an unknown variable is kept as written, and no backup or mount covers it.
   const text = normalizePath(absolute(ctx, source.path)) ?? source.path;
-  const isOfMachine = /^\/$|^%d|\.sock(et)?$/.test(text) || machineFiles.some((path) => isBelow(text, path));
-  return isOfMachine ? { target } : { target, state: { ...common, kind: "bind", text } };
+  return isOfMachine(text) ? { target } : { target, state: { ...common, kind: "bind", text } };
 }
 
 /** Where a runtime keeps named volumes by default. */

@@ -21,7 +21,7 @@ import { maxDataLossMs } from "../decisions/data-loss.ts";
 import { type Dataset, isInPool, roleOf, userOf } from "../decisions/layout.ts";
 import { whyWaiting } from "../decisions/placement.ts";
 import { poolDirectory } from "../options/data.ts";
-import { acceptDataLoss, datasetOf, forgetDataset } from "../requests.ts";
+import { acceptDataLoss, datasetOf, forgetDataset, recordImport } from "../requests.ts";
 
 const dataDirectory = z.strictObject({
   role: z
@@ -84,6 +84,13 @@ export const dataRoutes = [
     answer: revisionAnswer,
     handle: ({ leading, path, key }) =>
       revisionAfter(leading, acceptDataLoss(leading.requests, path.name, key)),
+  }),
+  route("POST /v1/datasets/:name/import", "operate", {
+    summary: "Record that a machine has the data of a new service, which then starts there",
+    body: z.strictObject({ machine: z.string().describe("the machine's ID") }),
+    answer: revisionAnswer,
+    handle: ({ leading, path, body, key }) =>
+      revisionAfter(leading, recordImport(leading.requests, path.name, body.machine, key)),
   }),
   route("POST /v1/datasets/:name/upgrade", "operate", {
     summary: "Derive the backup and restore units of a service with Data= again, which restarts it",

@@ -247,6 +247,7 @@ interface Fallback {
 export const datasetCommands = {
   "accept-data-loss": request(acceptDataLoss, { format: 7 }),
   "forget-dataset": request(forgetDataset, { format: 7 }),
+  "import-dataset": request(importDataset, { format: 12 }),
   "dataset-paths": decision(notePaths, { format: 7 }),
   "replication-keys": decision(setKeys, { format: 7 }),
   "data-rewound": decision(noteRewound, { format: 7 }),
@@ -350,6 +351,21 @@ function forgetDataset(ctx: ApplyContext, { unit }: { unit: string }): Answer {
   ctx.state.newestData.delete(unit);
   ctx.changes.units.add(unit);
   ctx.tell({ kind: "data-forgotten", unit, latest: locationOf(dataset) });
+  return done();
+}
+
+/** Records data with which the service has not run yet, as placement 0. Its first start is then on their machine. */
+function importDataset(
+  { state, changes }: ApplyContext,
+  { unit, machine }: { unit: string; machine: string },
+): Answer {
+  const address = state.machines.get(machine)?.address;
+  if (address === undefined) return refused("machine-not-found", `no such machine: ${machine}`);
+  if (state.newestData.get(unit)?.stay || (state.placements.get(unit)?.machine ?? machine) !== machine)
+    return refused("dataset-in-use", `${unit} has other data already, or is on another machine`);
+  const departure = { at: 0, savedAt: null, isFailover: false };
+  state.newestData.set(unit, { stay: 0, machine, address, isMarked: false, staleStay: null, departure });
+  changes.units.add(unit);
   return done();
 }
 

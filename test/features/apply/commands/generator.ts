@@ -1,12 +1,13 @@
 import { type QuadletFile, serviceOf, unitOfGenerated } from "../../../../src/features/containers/options.ts";
 import type { ServedCluster } from "../../../api/served.ts";
 
-/** Stands in for Podman's generator. */
+/** Stands in for Podman's generator, on machines without files. */
 export function fakeGenerator({ cluster }: { readonly cluster: ServedCluster }): void {
   const generate = ({ name, text }: QuadletFile) => {
     const made = `${text.replace(/^\[(Container|Network)\]/m, "[X-Options]")}[Service]\nExecStart=/bin/run ${name}\n`;
     return { source: name, ...unitOfGenerated(name, { name: serviceOf(name), text: made }, "/generated") };
   };
+  cluster.machineRequests.inspectPaths = async () => [];
   cluster.machineRequests.quadlet = async (_, files) => ({
     machine: { id: "m1", address: "m1" },
     units: files.map(generate),

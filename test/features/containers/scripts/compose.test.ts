@@ -138,4 +138,35 @@ test("the wait for health outlasts the pause of a snapshot", () => {
   assert.is(awaitHealth(`touch -d '50 seconds' ${top}/pause`), "0");
 });
 
+test("a release updates a writable file, unless a container has written to it", () => {
+  const ship = (text: string): string => {
+    write(top, { shipped: text });
+    return call(
+      "data_file",
+      `${data}/app.db`,
+      "--image=sha256:0",
+      `${top}/shipped`,
+      "0644",
+      `${process.getuid?.()}`,
+    );
+  };
+  assert.equal([ship("1"), ship("2"), ...contents("app.db")], ["0", "0", "2"]);
+  write(data, { "app.db": "container" });
+  assert.is(ship("2"), "0");
+  assert.match(ship("3"), /^1 .*so has a container/);
+  assert.equal(contents("app.db"), ["container"]);
+});
+
+test("a dataset that was restored into another layout keeps its containers from starting", () => {
+  mkdirSync(`${call("dataset_of", data).slice(2)}/volumes`, { recursive: true });
+  write(top, { "media/film": "1" });
+  assert.match(call("expect_imported", `${data}/media`, `${top}/media`), /^1 .*data import/);
+  assert.is(call("kept_elsewhere", `${data}/media`, `${top}/media`), "0");
+  for (const step of ["volume", "empty_volume"])
+    assert.match(call(step, `${data}/media`, "--image=sha256:0", "/media"), /^1 .*would start empty/);
+  write(data, { "media/film": "2" });
+  assert.match(call("kept_elsewhere", `${data}/media`, `${top}/media`), /^1 .*has these data in/);
+  assert.match(call("expect_contents", "/flotilla-absent"), /^1 .*is empty on this machine/);
+});
+
 test.run();

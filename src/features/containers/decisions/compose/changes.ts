@@ -14,7 +14,7 @@ interface KnownUnit {
 
 /** The directories of the dataset that a container mounts. Each has a command that prepares it. */
 const dataOf = ({ text = "" }: Pick<KnownUnit, "text">): string[] =>
-  [...text.matchAll(/^ExecStartPre=\S+ \S+ (?:empty_)?volume "?(.+?)"? --image=/gm)].flatMap(
+  [...text.matchAll(/^ExecStartPre=\S+ \S+ (?:volume|empty_volume|data_file) "?(.+?)"? --image=/gm)].flatMap(
     ([, path]) => path ?? [],
   );
 

@@ -5,6 +5,7 @@ import { type Container, convertService, replicasOf } from "./container.ts";
 import { readDependencies } from "./dependencies.ts";
 import { createFindings, type Finding } from "./findings.ts";
 import { type Build, buildOf, keepsImage } from "./images.ts";
+import { type Layout, planLayout } from "./layout.ts";
 import {
   defaultName,
   loadProject,
@@ -15,15 +16,16 @@ import {
 } from "./load.ts";
 import { readMounts, writableDirectories } from "./mounts.ts";
 import { convertNetwork } from "./networks.ts";
-import { type Archive, convertVolume } from "./storage.ts";
+import { type Archive, convertVolume, type DataMount } from "./storage.ts";
 import { type OutputFile, scriptOf, UnitWriter } from "./unit.ts";
 import { forms } from "./values.ts";
 
 /** The units of a Compose project. They are incomplete if `findings` has an error. */
-export interface Conversion {
+export interface Conversion extends Pick<Layout, "questions" | "undeclaredPaths"> {
   readonly name: string;
   readonly files: readonly OutputFile[];
   readonly archives: readonly Archive[];
+  readonly dataMounts: readonly DataMount[];
   readonly builds: readonly Build[];
   /** The services and templates whose `pull_policy` keeps the image that they have. */
   readonly keptImages: readonly string[];
@@ -53,6 +55,9 @@ export function convertProject(file: string, files: ProjectFiles, script: string
     name: defaultName(files.name),
     files: [],
     archives: [],
+    dataMounts: [],
+    questions: [],
+    undeclaredPaths: [],
     builds: [],
     keptImages: [],
     units: [],
@@ -63,7 +68,11 @@ export function convertProject(file: string, files: ProjectFiles, script: string
   const { name, sources } = project;
   for (const path of privateFilesOf(project)) sources.add(project.files.locate(path));
   const services = [...project.services];
-  const mounts = new Map(services.map(([key, service]) => [key, readMounts(project, key, service)]));
+  const { mounts, machine, questions, undeclaredPaths } = planLayout(
+    project,
+    new Map(services.map(([key, service]) => [key, readMounts(project, key, service)])),
+    (key) => (replicasOf(project.root.get("services").get(key)) ?? 0) > 0,
+  );
   const around = {
     project,
     mounts,
@@ -83,7 +92,7 @@ export function convertProject(file: string, files: ProjectFiles, script: string
   // A declaration that no service uses is checked nowhere else.
   for (const [key, scope] of declarations)
     for (const [, declared] of project.root.get(key).entries()) declared.check(scope);
-  const group = convertGroup(project, converted);
+  const group = convertGroup(project, machine, converted);
   const distinct = (key: "networks" | "volumes") => [...new Set(containers.flatMap((one) => one[key]))];
   const units = [
     group,
@@ -104,6 +113,9 @@ export function convertProject(file: string, files: ProjectFiles, script: string
   return {
     name,
     files: all,
+    dataMounts: converted.flatMap(({ dataMounts }) => dataMounts),
+    questions,
+    undeclaredPaths,
     archives: containers.map(({ archive }) => archive).filter(({ members }) => members.length > 0),
     builds,
     keptImages: services
@@ -152,7 +164,11 @@ function privateFilesOf(project: Project): string[] {
  * The unit that all containers require. It names no container and no volume, because every change of it restarts them all.
  * Also adds the project's constraints to the containers.
  */
-function convertGroup(project: Project, containers: readonly Container[]): OutputFile[] {
+function convertGroup(
+  project: Project,
+  machineOfPaths: string | undefined,
+  containers: readonly Container[],
+): OutputFile[] {
   const extension = project.root.get("x-flotilla").check("x-flotilla");
   const unit = new UnitWriter(project.name, project.name);
   const hasData = containers.some(({ data }) => data);
@@ -165,7 +181,7 @@ function convertGroup(project: Project, containers: readonly Container[]): Outpu
   const machine = extension
     .get("machine")
     .text([/^[\da-f]{32}$/, "an ID from flotillactl list-machines --full"]);
-  unit.add("X-Fleet", "MachineID", machine);
+  unit.add("X-Fleet", "MachineID", machine ?? machineOfPaths);
   const placed = [unit, ...containers.flatMap((one) => (one.replicas === undefined ? [] : one.unit))];
   for (const pair of extension.get("metadata").texts([/^[\w.-]+=[\w./:-]+$/, "a list of KEY=VALUE"]))
     for (const one of placed) one.add("X-Fleet", "MachineMetadata", pair);

@@ -21,7 +21,9 @@ export const keys = {
   },
   include: { supported: words("path project_directory env_file") },
   "x-flotilla": {
-    supported: words("backup backup_interval interval max_data_loss metadata machine address failover_delay"),
+    supported: words(
+      "backup backup_interval interval max_data_loss metadata machine address failover_delay paths",
+    ),
   },
   service: {
     supported: words(`annotations build cap_add cap_drop cgroup command configs container_name
@@ -102,7 +104,7 @@ export const keys = {
     ignored: { consistency: "it applies to Docker Desktop" },
   },
   "service.volumes.bind": { supported: words("create_host_path propagation selinux") },
-  "service.volumes.volume": { supported: words("nocopy") },
+  "service.volumes.volume": { supported: words("nocopy subpath") },
   "service.volumes.tmpfs": { supported: words("size mode") },
   network: {
     supported: words("name driver driver_opts external internal enable_ipv6 ipam labels"),

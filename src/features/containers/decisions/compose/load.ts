@@ -2,6 +2,7 @@ import { posix } from "node:path";
 import { describeError, FlotillaError } from "../../../../util/error.ts";
 import { decodeSettings } from "../../../../util/text-file.ts";
 import { composeFileNames } from "../../options/compose.ts";
+import type { StorageSurvey } from "../../routes/storage.ts";
 import { limits, mapNode, type Node, parseYaml, textNode } from "./document.ts";
 import { createFindings, type Findings } from "./findings.ts";
 import { merge, normalize } from "./merge.ts";
@@ -14,6 +15,8 @@ export interface Entry {
   readonly kind: "file" | "directory";
   readonly bytes: number;
   readonly isExecutable: boolean;
+  /** A file that other users cannot read. */
+  readonly isPrivate?: boolean;
   /** A directory that has nothing but placeholders such as `.gitkeep`. */
   readonly isEmpty: boolean;
 }
@@ -27,6 +30,8 @@ export interface ProjectFiles {
   readonly imageVolumes?: ReadonlyMap<string, readonly string[]> | undefined;
   /** The texts of the units in the cluster, by name. */
   readonly deployed?: ReadonlyMap<string, string> | undefined;
+  /** What the machines have at the paths in `Conversion.questions`. */
+  readonly survey?: StorageSurvey | undefined;
   /** The path for messages. */
   label(path: string): string;
   /** Undefined if the path does not exist. */

@@ -1,5 +1,6 @@
 import { posix } from "node:path";
 import { isBelow } from "../../../../core/unit/values.ts";
+import type { Location } from "../../options/location.ts";
 import { attempt, type Entry, type Project } from "./load.ts";
 import { modeOf } from "./scalars.ts";
 import { type Form, forms, type Value } from "./values.ts";
@@ -7,7 +8,7 @@ import { type Form, forms, type Value } from "./values.ts";
 /** An item of a service's `volumes`, in either syntax. */
 export interface Mount {
   readonly value: Value;
-  /** `machine`: an absolute path; `project`: a path relative to the project's directory. */
+  /** `machine`: an absolute path, or one below `~`; `project`: a path relative to the project's directory. */
   readonly kind: "volume" | "anonymous" | "machine" | "project" | "tmpfs";
   /** For an anonymous volume, the service that declares it. */
   readonly source: string;
@@ -23,6 +24,10 @@ export interface Mount {
   readonly entry: Entry | undefined;
   /** A VOLUME of the image, for which the file has no item. */
   readonly isImplied?: true;
+  /** The directory of a named volume that is mounted in place of the whole. */
+  readonly subpath?: string | undefined;
+  /** See layout.ts. */
+  readonly location?: Location | undefined;
 }
 
 export const containerPath: Form = [/^\/[^:\p{Cc}]+$/u, "an absolute path without a colon"];
@@ -39,7 +44,7 @@ function parseShort(item: Value): Parsed | undefined {
   if (!containerPath[0].test(target) || extra !== undefined || (parts.length > 1 && source === ""))
     return item.refuse("must be [SOURCE:]TARGET[:OPTIONS], with an absolute target");
   const unknown = options.find((option) => !shortOptions.includes(option));
-  if (unknown !== undefined) return item.refuse(`has the unknown option ${unknown}`);
+  if (unknown !== undefined) item.warn(`has the unknown option ${unknown}, which is ignored as in Compose`);
   return {
     type: /^[./~]/.test(source) ? "bind" : "volume",
     source,
@@ -67,6 +72,10 @@ function parseLong(item: Value): Parsed | undefined {
     target,
     isReadOnly: item.get("read_only").boolean() ?? false,
     isCopied: !item.get("volume").check("service.volumes.volume").get("nocopy").boolean(),
+    subpath: item
+      .get("volume")
+      .get("subpath")
+      .text([/^(?!(.*\/)?\.\.(\/|$))[^:\p{Cc}]+$/u, "a path inside the volume"]),
     isCreated: bind.get("create_host_path").boolean() ?? false,
     options: (kind === "tmpfs"
       ? [size && `size=${size.replace(/i?b$| /gi, "")}`, mode && `mode=${mode}`]
@@ -128,10 +137,10 @@ function ownMounts({ files, findings }: Project, name: string, service: Value): 
         return parsed.source === ""
           ? { ...mount, kind: "anonymous", source: name }
           : { ...mount, kind: "volume" };
-      const source = tidy(parsed.source);
-      if (source.startsWith("~"))
-        return value.refuse("must have a relative or absolute path, without ~") ?? [];
-      if (source.startsWith("/")) return { ...mount, source, kind: "machine" };
+      const source = tidy(parsed.source.replace(/^~(?=[^/])/, "~/"));
+      if (parsed.source.startsWith("~") && !source.startsWith("~"))
+        return value.refuse("leaves the home directory; write the absolute path") ?? [];
+      if (/^[/~]/.test(parsed.source)) return { ...mount, source, kind: "machine" };
       return {
         ...mount,
         source,

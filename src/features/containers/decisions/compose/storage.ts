@@ -1,7 +1,10 @@
 import { createHash } from "node:crypto";
 import { posix } from "node:path";
+import { pauseLockOf } from "../../../datasets/options/data.ts";
 import { dataDirectoryOf } from "../../options/compose.ts";
+import { formatLocation, LOCATION_KEY, type Location, machinePathOf } from "../../options/location.ts";
 import { quadletDirectory } from "../../options.ts";
+import { datasetPathOf, volumeNameOf } from "./layout.ts";
 import { attempt, type Project } from "./load.ts";
 import { containerPath, isFile, isWithin, type Mount, mayBeFile, targetsOf, tidy } from "./mounts.ts";
 import { literal, quote } from "./quoting.ts";
@@ -24,11 +27,21 @@ export interface Archive {
   }[];
 }
 
+/** A mount of a directory or file of a dataset. */
+export interface DataMount {
+  readonly service: string;
+  readonly target: string;
+  /** As in `Location`; undefined for an anonymous volume. */
+  readonly source: string | undefined;
+  readonly path: string;
+}
+
 /** What the mounts of one container need beside its unit. */
 export interface Storage {
   readonly archive: Archive;
   /** The keys of volumes that have driver options. */
   readonly volumes: string[];
+  readonly dataMounts: DataMount[];
   /** The first mount that is in the dataset. */
   data: Value | undefined;
   /** It can write to a directory outside the dataset, which other machines may mount too. */
@@ -87,18 +100,20 @@ class StorageWriter {
     this.#targets = targets;
     this.#context = context;
     const archive = { name: `${context.unit.stem}.files.tar`, members: [] };
-    this.storage = { archive, volumes: [], data: undefined, writesOutside: false };
+    this.storage = { archive, volumes: [], dataMounts: [], data: undefined, writesOutside: false };
   }
 
   mount(mount: Mount): void {
     const { unit, writable } = this.#context;
-    const { kind, source, target, options } = mount;
+    const { kind, source, target, options, location } = mount;
+    if (location) this.#prepare(location);
     if (kind === "tmpfs") {
       const all = [...(mount.isReadOnly ? ["ro"] : []), ...options].join(",");
       unit.option("Tmpfs", "tmpfs", `${target}${all && `:${all}`}`);
-    } else if (kind === "anonymous")
-      this.#data(mount, `anonymous/${source}/${flatten(target)}`, mount.isCopied);
+    } else if (kind === "anonymous") this.#data(mount, undefined, mount.isCopied);
     else if (kind === "volume") this.#volume(mount);
+    else if (location?.kind === "replicated" && isFile(mount)) this.#file(mount, location.source);
+    else if (location?.kind === "replicated") this.#data(mount, source, false);
     else if (kind === "machine") this.#machinePath(mount);
     else if (!isFile(mount) && writable.some((directory) => isWithin(source, directory)))
       this.#directory(mount);
@@ -126,10 +141,63 @@ class StorageWriter {
     this.#context.unit.expandedOption(key, "volume", `${source}:${literal(target)}${all && `:${all}`}`);
   }
 
-  #data(mount: Mount, path: string, isCopied: boolean): string {
-    const { project, unit, image, service } = this.#context;
-    const directory = literal(`${dataDirectoryOf(project.name)}/${path}`);
-    const owner = mount.kind === "project" && /^\d+(:\d+)?$/.exec(service.get("user").text() ?? "")?.[0];
+  /** Records a location, and makes the start fail if the data are not there. */
+  #prepare(location: Location): void {
+    const { project, unit } = this.#context;
+    const { source, kind, project: owner = project.name } = location;
+    const [copy, path] = [literal(datasetPathOf(project.name, source)), literal(machinePathOf(location))];
+    unit.add("Unit", LOCATION_KEY, formatLocation(location));
+    if (kind === "shared" || kind === "undeclared") unit.run("ExecStartPre", "expect_contents", path);
+    if (kind === "undeclared") unit.run("ExecStartPre", "kept_elsewhere", copy, path);
+    if (owner !== project.name) {
+      for (const key of ["Requires", "After"]) unit.add("Unit", key, `${owner}.service`);
+      unit.run("ExecStartPre", "kept_elsewhere", copy, literal(datasetPathOf(owner, source)));
+      unit.add("Service", "ExecStop", `-flock --shared --wait 60 ${pauseLockOf(`${owner}.service`)} true`);
+    } else if (kind === "replicated" && path.startsWith("/"))
+      unit.run("ExecStartPre", "expect_imported", copy, path);
+  }
+
+  /** Mounts a part of a dataset, and returns its path. */
+  #bindData(mount: Mount, source: string | undefined): string {
+    const { project, name } = this.#context;
+    const { target, location, subpath = "" } = mount;
+    const path =
+      source === undefined
+        ? `${dataDirectoryOf(project.name)}/anonymous/${mount.source}/${flatten(target)}`
+        : datasetPathOf(location?.project ?? project.name, source);
+    const mounted = literal(tidy(`${path}/${subpath}`));
+    this.#bind(mounted, mount);
+    this.storage.data ??= mount.value;
+    this.storage.dataMounts.push({ service: name, target, source, path });
+    return mounted;
+  }
+
+  /** A file in the dataset. The project's file, if there is one, provides its first contents. */
+  #file(mount: Mount, source: string): void {
+    const { unit, image, service } = this.#context;
+    const { entry, value } = mount;
+    // Traefik insists on a private acme.json. A private configuration would be unreadable for a server that drops privileges.
+    const mode = entry?.isExecutable ? "0755" : entry?.isPrivate && entry.bytes === 0 ? "0600" : "0644";
+    const shipped = entry ? this.#ship(mount) : "/dev/null";
+    const user = service.get("user").texts().map(literal);
+    unit.run(
+      "ExecStartPre",
+      "data_file",
+      this.#bindData(mount, source),
+      `--image=${image}`,
+      shipped,
+      mode,
+      ...user,
+    );
+    if (entry?.bytes && !mount.isReadOnly)
+      value.warn(`makes ${source} part of the project's data; if the container only reads it, add :ro`);
+  }
+
+  #data(mount: Mount, source: string | undefined, isCopied: boolean): string {
+    const { unit, image, service } = this.#context;
+    const directory = this.#bindData(mount, source);
+    const isBind = mount.kind === "project" || mount.kind === "machine";
+    const owner = isBind && /^\d+(:\d+)?$/.exec(service.get("user").text() ?? "")?.[0];
     const how = isCopied ? "volume" : "empty_volume";
     unit.run(
       "ExecStartPre",
@@ -139,8 +207,6 @@ class StorageWriter {
       literal(mount.target),
       ...(owner ? [owner] : []),
     );
-    this.#bind(directory, mount);
-    this.storage.data ??= mount.value;
     return directory;
   }
 
@@ -151,23 +217,18 @@ class StorageWriter {
     if (!forms.name[0].test(source) || !volumes.entries().some(([key]) => key === source))
       return value.refuse(`names the volume ${source}, which is not declared under volumes`);
     const volume = volumes.get(source).check("volume");
-    const nameOf = (key: string): string =>
-      volumes.get(key).get("name").text(forms.name) ?? `${project.name}_${key}`;
+    const nameOf = (key: string): string => volumeNameOf(project, key);
     const pathOf = (key: string): string =>
-      `volumes/${nameOf(key).replace(new RegExp(`^${project.name}_(?=\\w)`), "")}`;
+      `volumes/${posix.basename(datasetPathOf(project.name, nameOf(key)))}`;
     const path = pathOf(source);
     const [twin] =
       volumes.entries().find(([key]) => pathOf(key) === path && nameOf(key) !== nameOf(source)) ?? [];
     if (twin !== undefined)
       volume.refuse(`would share the directory ${path} with the volume ${twin}; rename one`);
     volume.get("driver").oneOf("local");
-    if (volume.get("external").boolean())
-      volume
-        .get("external")
-        .refuse(
-          `is not supported: remove it, and copy the files to ${dataDirectoryOf(project.name)}/${path}`,
-        );
-    if (!volume.get("driver_opts").isSet) return void this.#data(mount, path, mount.isCopied);
+    if (!volume.get("driver_opts").isSet || mount.location?.kind === "replicated")
+      return void this.#data(mount, mount.location?.source ?? nameOf(source), mount.isCopied);
+    if (mount.subpath !== undefined) value.refuse("cannot have a subpath with driver_opts; add it to device");
     this.storage.writesOutside ||= !mount.isReadOnly;
     if (!isReplicated) {
       this.storage.volumes.push(source);
@@ -183,7 +244,8 @@ class StorageWriter {
 
   #machinePath(mount: Mount): undefined {
     const { unit } = this.#context;
-    const { source, value } = mount;
+    const { value, location } = mount;
+    const source = machinePathOf(location ?? mount);
     if (posix.basename(source) === "docker.sock")
       return value.warn(
         "is left out: the machines have no Docker socket, so whatever needs it will not work; in place of a proxy that reads labels, use routes in x-flotilla",
@@ -212,7 +274,7 @@ class StorageWriter {
     const { project, unit } = this.#context;
     const { source, entry, value } = mount;
     const path = source.replace(/(?<=^|\/)\.\.(?=\/|$)/g, "_parent");
-    const directory = this.#data(mount, tidy(`directories/${path}`), false);
+    const directory = this.#data(mount, `./${source}`, false);
     if (!entry || entry.isEmpty) return;
     const record = literal(`${dataDirectoryOf(project.name)}/shipped/${flatten(path)}.sha256`);
     unit.run("ExecStartPre", "merge", this.#archived(mount), directory, record);
@@ -224,22 +286,28 @@ class StorageWriter {
 
   /** A relative file, or a directory that no container writes to. */
   #shipped(mount: Mount): void {
-    const { files, findings } = this.#context.project;
+    const { files } = this.#context.project;
     const { source, entry, value } = mount;
     if (!entry)
       value.miss(`names ${files.label(source)}, which does not exist; create the file or directory`);
     else if (!mount.isReadOnly)
       value.warn(
-        `mounts ${files.label(source)} read-only, because it ships with the release; add :ro, or use a volume`,
+        `mounts ${files.label(source)} read-only, because it ships with the release; add :ro, or declare it replicated in x-flotilla.paths`,
       );
     // /run is usually mounted with noexec.
     const options = [...mount.options, ...(entry?.isExecutable ? ["exec"] : [])];
+    this.#bind(this.#ship(mount), { ...mount, isReadOnly: true, options });
+  }
+
+  /** Adds a source to the release, and returns its path on the machine. */
+  #ship(mount: Mount): string {
+    const { files, findings } = this.#context.project;
+    const { source, entry, value } = mount;
     const isAttached = isFile(mount) && (entry?.bytes ?? 0) <= this.#room;
     const read = () => entry && attempt(findings, value, () => files.read(source, ATTACHED_BYTES_MAX));
-    const path = isAttached
+    return isAttached
       ? this.#attached(posix.basename(source), read(), entry?.isExecutable ? "0555" : "0444")
       : this.#archived(mount, entry?.kind === "directory" ? this.#privateFiles(mount) : []);
-    this.#bind(path, { ...mount, isReadOnly: true, options });
   }
 
   /** Mounts the private files of a shipped directory one by one, as far as they fit, and returns their names. */

@@ -96,7 +96,7 @@ test("a relative mount is data if a container can write to it, and otherwise shi
     `${data}/directories/new/public:/public:ro`,
     `${data}/directories/full:/full`,
     "%t/flotilla-compose/%N/@files/site:/site:ro",
-    "%t/flotilla-compose/%N/a.conf:/a.conf:ro",
+    "/var/lib/flotilla-compose/shop/directories/a.conf:/a.conf",
     `${data}/anonymous/web/cache:/cache`,
   ]);
   assert.equal(
@@ -105,7 +105,7 @@ test("a relative mount is data if a container can write to it, and otherwise shi
   );
   assert.match(
     reports.join("\n"),
-    /^warning compose.yaml:7 .* part of the project's data.*\nwarning compose.yaml:9 .* read-only[^\n]*$/,
+    /^warning compose.yaml:7 .* part of the project's data.*\nwarning compose.yaml:9 .* add :ro[^\n]*$/,
   );
 });
 
@@ -165,10 +165,7 @@ test("backups get their secret", () => {
 test("what would run differently than it is written is refused or warned of", () => {
   const cases: [string, RegExp][] = [
     [web("volumes: ['a:/a']"), /^error .*volume a, which is not declared/],
-    [
-      `${web("volumes: ['a:/a']")}volumes: { a: { external: true } }`,
-      /^error .*copy the files to \/var\/lib/,
-    ],
+    [`${web("volumes: ['a:/a']")}volumes: { a: { external: true } }`, /^warning .*data import/],
     [web("volumes: [/a]", "scale: 2"), /^error .*replicas cannot have/],
     [web("volumes: ['/var/run/docker.sock:/s']"), /^warning .*no Docker socket/],
     [web("networks: [a]"), /^error .*not declared/],

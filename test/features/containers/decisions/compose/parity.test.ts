@@ -32,7 +32,7 @@ const options: readonly (readonly [given: string, line: string, warning?: string
   ["volumes: [{ type: tmpfs, target: /t, tmpfs: { mode: 1023 } }]", "Tmpfs=/t:mode=01777"],
   ["volumes: [{ type: tmpfs, target: /t, tmpfs: { mode: 1777 } }]", "Tmpfs=/t:mode=1777", "write 01777"],
   ["volumes: [./a.net:/www/a.net]", "directories/a.net:/www/a.net"],
-  ["volumes: [/srv/a.net:/www/a.net]", "directory /srv/a.net"],
+  ["volumes: [/srv/a.net:/www/a.net]", "directory /srv/a.net", "x-flotilla.paths"],
   [
     "post_start: [{ command: warm up, user: root, environment: [A=1] }]",
     "ExecStartPost=podman exec --user=root --env=${COMPOSE_VALUE_1} shop-web warm up",

@@ -6,10 +6,12 @@ export function convert(
   texts: Readonly<Record<string, string>>,
   environment: ProjectFiles["environment"] = {},
   imageVolumes: Readonly<Record<string, readonly string[]>> = {},
+  cluster: Pick<ProjectFiles, "deployed" | "survey"> = {},
 ) {
   const files: ProjectFiles = {
     name: "Shop",
     environment,
+    ...cluster,
     imageVolumes: new Map(Object.entries(imageVolumes)),
     privateFiles: () => [],
     label: (path) => path,

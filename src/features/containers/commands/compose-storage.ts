@@ -1,0 +1,14 @@
+import type { Client } from "../../../api/client/client.ts";
+import { supports } from "../../../core/format.ts";
+import type { StorageSurvey } from "../routes/storage.ts";
+
+/** What the machines have at these paths. Undefined while a member runs an earlier release. */
+export async function surveyStorage(
+  client: Client,
+  name: string,
+  paths: readonly string[],
+): Promise<StorageSurvey | undefined> {
+  const format = (await client.call("GET /v1/version")).formats?.inForce ?? 0;
+  if (!supports({ format }, "project-storage")) return undefined;
+  return client.call("POST /v1/projects/:name/storage", { path: { name }, body: { paths }, heldMs: 120_000 });
+}
