@@ -20,7 +20,7 @@ const dataOf = ({ text = "" }: Pick<KnownUnit, "text">): string[] =>
 
 /** `known` are the units of the cluster. */
 export function judgeChange(
-  { name: project, files }: Pick<Conversion, "name" | "files">,
+  { name: project, files, hasDataset }: Pick<Conversion, "name" | "files" | "hasDataset">,
   known: readonly KnownUnit[],
   at: string,
 ): Finding[] {
@@ -31,7 +31,7 @@ export function judgeChange(
   const former = writers.filter((unit) => projectOf(unit) === project);
   const warning = (message: string): Finding => ({ kind: "warning", at, message });
 
-  if (!known.some((unit) => projectOf(unit) === project)) {
+  if (!hasDataset && !known.some((unit) => projectOf(unit) === project)) {
     const hasService = (other: string, name: string): boolean =>
       wanted.some((one) => one.data.length > 0 && one.name === project + name.slice(other.length));
     const others = [...new Set(writers.flatMap((unit) => projectOf(unit) ?? []))];

@@ -25,6 +25,8 @@ export interface Conversion extends Pick<Layout, "questions" | "undeclaredPaths"
   readonly name: string;
   readonly files: readonly OutputFile[];
   readonly archives: readonly Archive[];
+  /** The cluster has data of the project, which may have been imported or destroyed. */
+  readonly hasDataset?: boolean;
   readonly dataMounts: readonly DataMount[];
   readonly builds: readonly Build[];
   /** The services and templates whose `pull_policy` keeps the image that they have. */
@@ -114,6 +116,7 @@ export function convertProject(file: string, files: ProjectFiles, script: string
     name,
     files: all,
     dataMounts: converted.flatMap(({ dataMounts }) => dataMounts),
+    hasDataset: Boolean(files.survey?.dataset),
     questions,
     undeclaredPaths,
     archives: containers.map(({ archive }) => archive).filter(({ members }) => members.length > 0),

@@ -11,6 +11,7 @@ const words = (text: string): string[] => text.split(/\s+/);
 const each = (names: string, reason: string): Record<string, string> =>
   Object.fromEntries(words(names).map((name) => [name, reason]));
 
+export const gpuAdvice = "to use a GPU, list it under devices, such as /dev/dri or nvidia.com/gpu=all";
 const swarm = "it applies to Docker Swarm";
 const unlabelled = "nothing on the machines reads these labels";
 
@@ -30,24 +31,29 @@ export const keys = {
       cpu_period cpu_quota cpu_shares cpus cpuset depends_on deploy device_cgroup_rules
       devices dns dns_opt dns_search entrypoint env_file environment expose extends extra_hosts
       group_add healthcheck hostname image init ipc labels links mac_address mem_limit mem_reservation memswap_limit
-      network_mode networks oom_score_adj pid pids_limit platform ports post_start pre_stop privileged profiles pull_policy read_only restart scale
+      network_mode networks oom_score_adj pid pids_limit platform ports post_start pre_stop privileged profiles pull_policy read_only restart runtime scale
       secrets security_opt shm_size stdin_open stop_grace_period stop_signal sysctls tmpfs tty ulimits user
       userns_mode uts volumes volumes_from working_dir x-flotilla`),
     ignored: {
       ...each("logging attach", "output goes to the journal; see flotillactl journal"),
       ...each("mem_swappiness oom_kill_disable", "cgroup v2 has no such setting"),
-      ...each("cpu_count cpu_percent isolation", "it applies to Windows"),
+      ...each("cpu_count cpu_percent credential_spec isolation", "it applies to Windows"),
       develop: "it applies to docker compose watch",
       domainname: "Podman cannot set it; put the full name in hostname",
-    },
-    refused: {
-      runtime: "containers run with Podman's default runtime",
-      external_links: "publish a port of the other container, and use its name in the cluster's DNS",
-      provider: "run the service in a container, with image",
-      gpus: "list the device under devices",
+      ...each(
+        "blkio_config cpu_rt_period cpu_rt_runtime storage_opt",
+        "the container runs without this limit",
+      ),
+      external_links: "join the other project's network, and use the name of its container",
+      gpus: gpuAdvice,
       cgroup_parent: "a container must stay in the cgroup of its unit, where fencing can stop it",
     },
+    refused: {
+      provider: "run the service in a container, with image",
+      label_file: "list the labels under labels",
+    },
   },
+  "service.devices": { supported: words("source target permissions") },
   "service.x-flotilla": { supported: words("routes port replicas after") },
   "service.build": {
     supported: words(
@@ -55,9 +61,15 @@ export const keys = {
     ),
     ignored: {
       ...each("cache_from cache_to", "the build uses the local cache"),
+      ...each("provenance sbom", "the image gets no attestations"),
+      ...each(
+        "entitlements extra_hosts isolation privileged shm_size ssh ulimits",
+        "if the build needs it, build the image yourself, and name it in image",
+      ),
       platforms: "the image is built for the service's platform",
       tags: "the image is named after the project and the service",
     },
+    refused: { secrets: "build the image yourself, and name it in image" },
   },
   "service.depends_on": { supported: words("condition required restart") },
   "service.deploy": {
@@ -79,8 +91,7 @@ export const keys = {
   "service.deploy.resources.limits": { supported: words("cpus memory pids") },
   "service.deploy.resources.reservations": {
     supported: words("memory"),
-    ignored: { cpus: swarm },
-    refused: { devices: "list the device under devices" },
+    ignored: { ...each("cpus generic_resources", swarm), devices: gpuAdvice },
   },
   "service.env_file": { supported: words("path required format") },
   "service.extends": { supported: words("service file") },

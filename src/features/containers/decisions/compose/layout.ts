@@ -5,8 +5,8 @@ import { type Location, machinePathOf, type Policy, policies } from "../../optio
 import type { StorageSurvey } from "../../routes/storage.ts";
 import { type DeployedStorage, mountPointsIn, readDeployedStorage } from "./deployed-storage.ts";
 import type { Project } from "./load.ts";
-import { isFile, type Mount, tidy } from "./mounts.ts";
-import { forms, type Value } from "./values.ts";
+import { boundDirectoryOf, isFile, type Mount, tidy } from "./mounts.ts";
+import type { Value } from "./values.ts";
 
 // Decides which volumes, files and paths of the machines are in which dataset. The order of authority is: x-flotilla.paths, the
 // project's units in the cluster, the contents of its dataset, other projects, and what the machines have at the path.
@@ -59,9 +59,7 @@ function sourceOf(project: Project, mount: Mount): string | undefined {
   if (mount.kind === "project") return isFile(mount) ? `./${mount.source}` : undefined;
   if (mount.kind !== "volume") return undefined;
   const options = project.root.get("volumes").get(mount.source).get("driver_opts");
-  if (!options.isSet) return volumeNameOf(project, mount.source);
-  const [type, flags, device] = ["type", "o", "device"].map((key) => options.get(key).text(forms.word));
-  return /bind/.test(`${type} ${flags}`) && device?.startsWith("/") ? tidy(device) : undefined;
+  return options.isSet ? boundDirectoryOf(project.root, mount.source) : volumeNameOf(project, mount.source);
 }
 
 /** All mounts of one source. */

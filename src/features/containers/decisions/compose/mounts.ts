@@ -24,6 +24,8 @@ export interface Mount {
   readonly entry: Entry | undefined;
   /** A VOLUME of the image, for which the file has no item. */
   readonly isImplied?: true;
+  /** A volume that is bound to a relative directory. Unlike a bind mount, it gets the image's files. */
+  readonly isBoundVolume?: true;
   /** The directory of a named volume that is mounted in place of the whole. */
   readonly subpath?: string | undefined;
   /** See layout.ts. */
@@ -124,13 +126,25 @@ export const targetsOf = (service: Value, mounts: readonly Mount[]): string[] =>
     .map((one) => tidy(one.replace(/:.*/s, ""))),
 ];
 
-function ownMounts({ files, findings }: Project, name: string, service: Value): Mount[] {
+/** The directory to which the `driver_opts` of a volume bind it. */
+export function boundDirectoryOf(root: Value, volume: string): string | undefined {
+  const options = root.get("volumes").get(volume).get("driver_opts");
+  const [type, flags, device] = ["type", "o", "device"].map((key) => options.get(key).text(forms.word));
+  return /bind/.test(`${type} ${flags}`) ? device && tidy(device) : undefined;
+}
+
+function ownMounts({ files, findings, root }: Project, name: string, service: Value): Mount[] {
   return service
     .get("volumes")
     .items()
     .flatMap((value): Mount | [] => {
-      const parsed = value.node?.kind === "map" ? parseLong(value) : parseShort(value);
-      if (!parsed) return [];
+      const given = value.node?.kind === "map" ? parseLong(value) : parseShort(value);
+      if (!given) return [];
+      const device = given.type === "volume" ? boundDirectoryOf(root, given.source) : undefined;
+      const isRelative = device !== undefined && !device.startsWith("/");
+      const parsed = isRelative
+        ? { ...given, type: "bind", source: device, isBoundVolume: true as const }
+        : given;
       const mount = { ...parsed, value, target: tidy(parsed.target), entry: undefined };
       if (parsed.type === "tmpfs") return { ...mount, kind: "tmpfs" };
       if (parsed.type === "volume")

@@ -1,3 +1,4 @@
+import { gpuAdvice } from "./keys.ts";
 import { writePairs } from "./runtime.ts";
 import type { UnitWriter } from "./unit.ts";
 import { type Form, forms, type Value } from "./values.ts";
@@ -53,7 +54,15 @@ const limits: readonly Setting[] = [
 export function writeSettings(unit: UnitWriter, service: Value): void {
   for (const [key, quadlet, flag, form] of singles) unit.option(quadlet, flag, service.get(key).text(form));
   for (const [key, quadlet, flag, form] of lists)
-    for (const text of service.get(key).texts(form)) unit.option(quadlet, flag, text);
+    for (const item of service.get(key).oneOrMore())
+      unit.option(
+        quadlet,
+        flag,
+        key === "devices" && item.node?.kind === "map" ? deviceOf(item) : item.text(form),
+      );
+  // Any other runtime is a sandbox or another platform.
+  if (service.get("runtime").oneOf("runc", "crun", "nvidia") === "nvidia")
+    service.get("runtime").warn(`is ignored: ${gpuAdvice}`);
   if (service.get("init").boolean()) unit.add("Container", "RunInit", "true");
   if (service.get("read_only").boolean()) unit.add("Container", "ReadOnly", "true");
   for (const [key, flag] of Object.entries({
@@ -93,6 +102,11 @@ export function writeSettings(unit: UnitWriter, service: Value): void {
   unit.option(undefined, "platform", platform);
   // The project's script may be the first to pull the image.
   unit.add("Service", "Environment", platform && `IMAGE_PLATFORM=${platform}`);
+}
+
+function deviceOf(item: Value): string {
+  const source = item.check("service.devices").get("source").required(forms.word);
+  return [source, ...["target", "permissions"].flatMap((key) => item.get(key).texts(forms.word))].join(":");
 }
 
 function writeHosts(unit: UnitWriter, hosts: Value): void {

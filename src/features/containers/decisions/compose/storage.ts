@@ -225,7 +225,12 @@ class StorageWriter {
       volumes.entries().find(([key]) => pathOf(key) === path && nameOf(key) !== nameOf(source)) ?? [];
     if (twin !== undefined)
       volume.refuse(`would share the directory ${path} with the volume ${twin}; rename one`);
-    volume.get("driver").oneOf("local");
+    volume
+      .get("driver")
+      .text([
+        /^local$/,
+        "local; mount other storage on the machines, and declare its path in x-flotilla.paths",
+      ]);
     if (!volume.get("driver_opts").isSet || mount.location?.kind === "replicated")
       return void this.#data(mount, mount.location?.source ?? nameOf(source), mount.isCopied);
     if (mount.subpath !== undefined) value.refuse("cannot have a subpath with driver_opts; add it to device");
@@ -274,7 +279,11 @@ class StorageWriter {
     const { project, unit } = this.#context;
     const { source, entry, value } = mount;
     const path = source.replace(/(?<=^|\/)\.\.(?=\/|$)/g, "_parent");
-    const directory = this.#data(mount, `./${source}`, false);
+    const directory = this.#data(
+      mount,
+      `./${source}`,
+      mount.isBoundVolume === true && mount.isCopied && (entry?.isEmpty ?? true),
+    );
     if (!entry || entry.isEmpty) return;
     const record = literal(`${dataDirectoryOf(project.name)}/shipped/${flatten(path)}.sha256`);
     unit.run("ExecStartPre", "merge", this.#archived(mount), directory, record);
@@ -407,12 +416,10 @@ interface DriverVolume {
 function readDriverVolume({ name: project, root }: Project, key: string): DriverVolume {
   const volume = root.get("volumes").get(key);
   const options = volume.get("driver_opts").check("volume.driver_opts");
-  const [type, flags] = [options.get("type").required(forms.word), options.get("o").text(forms.word)];
+  const [type, flags] = [options.get("type").text(forms.word) ?? "none", options.get("o").text(forms.word)];
   const device = options.get("device").required(forms.word);
   if (/(^|,)pass(word)?=/.test(flags ?? ""))
     options.get("o").refuse("has a password, which every user of a machine could read; use credentials=FILE");
-  if (/bind/.test(`${type} ${flags}`) && !device?.startsWith("/"))
-    options.get("device").refuse("must be an absolute path; mount a relative one directly");
   // Podman keeps a volume that exists, so other options need another name, or machines would mount different devices.
   const version = createHash("sha256").update(`${type} ${device} ${flags}`).digest("hex").slice(0, 8);
   const name = `${volume.get("name").text(forms.name) ?? `${project}-${key}`}-${version}`;

@@ -103,10 +103,7 @@ test("a relative mount is data if a container can write to it, and otherwise shi
     archives.flatMap(({ members }) => members.map(({ path }) => path)),
     ["full", "site"],
   );
-  assert.match(
-    reports.join("\n"),
-    /^warning compose.yaml:7 .* part of the project's data.*\nwarning compose.yaml:9 .* add :ro[^\n]*$/,
-  );
+  assert.match(reports.join("\n"), /^warning compose.yaml:7 .* part of the project's data.*$/);
 });
 
 test("volumes_from shares anonymous volumes too", () => {

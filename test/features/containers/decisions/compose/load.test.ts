@@ -121,7 +121,7 @@ test("every unsupported key is reported at once, by name, file and line", () => 
   assert.equal(
     convert(files).reports.map((line) => line.replace(/(supported|ignored): .*/, "$1")),
     [
-      "error compose.override.yaml:4 services.web.runtime is not supported",
+      "error compose.override.yaml:4 services.web.runtime must be runc or crun or nvidia",
       "error compose.yaml:4 services.web.restrat is not supported; did you mean restart?",
       "warning compose.yaml:5 services.web.logging is ignored",
       "error compose.yaml:6 services.web.healthcheck.colour is not supported",
