@@ -325,9 +325,11 @@ const portsOn = (view: View, unit: string, machine: string): readonly NamedPort[
 function collisionsWith(view: View, name: string, machine: string, others: Iterable<string>): Collision[] {
   const own = portsOn(view, name, machine).map(formatPort);
   return [...others].flatMap((unit) => {
-    const ports = portsOn(view, unit, machine).map(formatPort);
-    const port = ports.find((one) => own.includes(one));
-    return port === undefined || belongTogether(view, name, unit) ? [] : { unit, port };
+    const port = portsOn(view, unit, machine).find(
+      (one) =>
+        own.includes(formatPort(one)) && !anyFeature((hooks) => hooks.canSharePort?.(view, name, unit, one)),
+    );
+    return !port || belongTogether(view, name, unit) ? [] : { unit, port: formatPort(port) };
   });
 }
 

@@ -35,6 +35,7 @@ export function* draftOf({ state, catalog, placedOn, ...view }: View): InPieces<
     throw new Error(`${name} is not in the catalog`);
   };
   const draft = createView(copy.state, never, own);
+  for (const [unit, ports] of view.listening) draft.listening.set(unit, ports);
   const begin = (): void => {
     for (const key of ["standby", "preparing", "arriving"] as const) {
       draft[key].clear();

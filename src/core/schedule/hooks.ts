@@ -6,6 +6,7 @@ import type { Checks } from "../leader/decisions/status.ts";
 import type { Verdict } from "../leader/queue.ts";
 import type { HealthFacts } from "../unit/status.ts";
 import type { Unit } from "../unit/unit.ts";
+import type { NamedPort } from "../unit/values.ts";
 import type { Catalog } from "./catalog.ts";
 import type { Refusal, Refuse } from "./constraint.ts";
 import type { View } from "./view.ts";
@@ -46,6 +47,8 @@ interface PlacementRules {
   checkGroup?(view: View, units: readonly string[], machine: string, refuse: Refuse): void;
   /** Refusals that apply only to the placement itself, not to the plan of a move or the choice of a failover target. */
   checkPlacement?(view: View, group: readonly string[], machine: string): readonly Refusal[];
+  /** Whether `unit` can open a port on a machine where `holder` has it open, because their addresses differ. */
+  canSharePort?(view: View, unit: string, holder: string, port: NamedPort): boolean;
   /** Why the placement of these units must wait, although a machine would accept them. */
   delayPlacement?(view: View, units: readonly string[]): Refusal | undefined;
   /** Sets the scores of the machines that these units prefer. The highest is tried first; the default is 0. */

@@ -16,6 +16,8 @@ export interface View {
   homeOf(unit: string): string | undefined;
   /** The ports of a placed unit. A destroyed unit has no definition any more, but keeps them until it has stopped. */
   lastPorts(unit: string): readonly NamedPort[];
+  /** By unit and TCP port, the IP addresses on which this leader last saw it listen. */
+  readonly listening: Map<string, ReadonlyMap<number, readonly string[]>>;
   readonly tally: Tally;
   /** The failover target of each unit of a suspect machine. */
   readonly standby: Map<string, string>;
@@ -43,6 +45,7 @@ export function createView(
   const tally = createTally();
   const expected = new Map<string, string>();
   const ports = new Map<string, readonly NamedPort[]>();
+  const listening: View["listening"] = new Map();
   const lastPorts = (unit: string) => ports.get(unit) ?? [];
 
   const locate = (name: string): void => {
@@ -50,6 +53,7 @@ export function createView(
     tally.set(name, machine, catalog.get(name)?.flotilla.needs);
     if (machine === undefined) ports.delete(name);
     else ports.set(name, catalog.get(name)?.flotilla.ports ?? lastPorts(name));
+    if (machine === undefined && !state.units.has(name)) listening.delete(name);
     const before = machineOf.get(name);
     if (before === machine) return;
     if (before !== undefined) byMachine.get(before)?.delete(name);
@@ -80,7 +84,20 @@ export function createView(
     locate(unit);
   };
   const [preparing, arriving] = [new Map<string, string>(), new Map<string, string>()];
-  return { state, catalog, standby, preparing, arriving, placedOn, homeOf, lastPorts, tally, expect, update };
+  return {
+    state,
+    catalog,
+    standby,
+    preparing,
+    arriving,
+    placedOn,
+    homeOf,
+    lastPorts,
+    listening,
+    tally,
+    expect,
+    update,
+  };
 }
 
 /** Sums for each machine, so that a decision does not have to look at every unit. */

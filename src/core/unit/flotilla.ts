@@ -333,7 +333,7 @@ export const coreOptions: readonly FlotillaOption[] = [
     meaning:
       "Named ports that the members publish as DNS SRV records. With Port=redis:6379, app-redis.service " +
       "is published as _redis._tcp.app-redis.flotilla. The option does not open the port, but the unit is ready only when it listens there. " +
-      "Units that declare the same port and protocol are not placed on one machine, unless they belong to one group.",
+      "Units that declare the same port and protocol are not placed on one machine, unless they belong to one group or listen on different addresses.",
     read: (ctx) => ({ ports: readPorts(ctx) }),
   },
   {

@@ -158,7 +158,7 @@ export interface NamedPort {
   readonly port: number;
 }
 
-/** `80` or `53/udp`. Two ports collide if this is the same. */
+/** `80` or `53/udp`. */
 export const formatPort = ({ port, protocol }: NamedPort): string =>
   protocol === "udp" ? `${port}/udp` : String(port);
 

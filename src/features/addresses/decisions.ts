@@ -1,5 +1,82 @@
 import type { DecisionHooks } from "../../core/schedule/hooks.ts";
+import type { View } from "../../core/schedule/view.ts";
+import { contextOf, valuesOf } from "../../core/unit/parse-context.ts";
+import type { Unit } from "../../core/unit/unit.ts";
+import type { NamedPort } from "../../core/unit/values.ts";
+import { parseAddress } from "./options.ts";
+
+const isWildcard = (ip: string): boolean => ip === "0.0.0.0" || ip === "::";
+const isLoopback = (ip: string): boolean => ip.startsWith("127.") || ip === "::1";
+
+/** The virtual addresses of a unit's group. */
+export const virtualAddressesOf = ({ catalog }: Pick<View, "catalog">, unit: string): string[] =>
+  catalog.group(unit).flatMap((name) => catalog.get(name)?.flotilla.addresses.map(({ ip }) => ip) ?? []);
+
+const bindingOptions = [
+  ["Service", "ExecStart"],
+  ["Socket", "ListenStream"],
+  ["Socket", "ListenDatagram"],
+] as const;
+
+interface Mention {
+  readonly ip: string;
+  readonly port: number | undefined;
+}
+
+/** Cached, because every placement asks for each machine. */
+const mentions = new WeakMap<Unit, readonly Mention[]>();
+
+/** The addresses in a unit's command or sockets. */
+function mentionsIn(unit: Unit): readonly Mention[] {
+  const known = mentions.get(unit);
+  if (known) return known;
+  const ctx = contextOf(unit);
+  const found = bindingOptions
+    .flatMap(([section, key]) => valuesOf(ctx, section, key))
+    .flatMap(({ text }) => [...text.matchAll(/(\d+(?:\.\d+){3}|(?:[\da-f]*:){2,}[\da-f]*)\]?(?::(\d+))?/gi)])
+    .flatMap(([, text = "", port]) => {
+      const ip = parseAddress(text)?.ip;
+      return ip === undefined ? [] : { ip, port: port === undefined ? undefined : Number(port) };
+    });
+  mentions.set(unit, found);
+  return found;
+}
+
+/** The addresses on which a unit opens a port: as last observed, or else as its definition suggests. Undefined: unknown. */
+function bindingOf(view: View, name: string, { port, protocol }: NamedPort): readonly string[] | undefined {
+  const virtual = virtualAddressesOf(view, name);
+  const isPortable = (ip: string): boolean => virtual.includes(ip) || isWildcard(ip) || isLoopback(ip);
+  const observed = protocol === "tcp" ? view.listening.get(name)?.get(port) : undefined;
+  // Two units that each listen on the address of their machine would collide on a common one.
+  if (observed) return observed.map((ip) => (isPortable(ip) ? ip : "machine"));
+  const unit = view.catalog.get(name);
+  if (!unit || virtual.length === 0) return undefined;
+  const named = mentionsIn(unit).flatMap((one) => ((one.port ?? port) === port ? one.ip : []));
+  return named.some((ip) => virtual.includes(ip)) ? named.filter(isPortable) : undefined;
+}
+
+function canSharePort(view: View, unit: string, holder: string, port: NamedPort): boolean {
+  const held = bindingOf(view, holder, port);
+  if (!held || held.some(isWildcard)) return false;
+  // A new leader has never seen the units of a lost machine. If this guess is wrong, the start fails, but the holder gets none
+  // of the unit's clients.
+  const wanted = bindingOf(view, unit, port) ?? virtualAddressesOf(view, unit);
+  return wanted.length > 0 && !wanted.some((ip) => isWildcard(ip) || held.includes(ip));
+}
+
+/** A binding may be a guess, so machines on which the ports are unused come first. */
+function preferUnusedPorts(view: View, units: readonly string[], scores: Map<string, number>): void {
+  const options = units.flatMap((name) => view.catalog.get(name)?.flotilla ?? []);
+  if (options.every(({ addresses }) => addresses.length === 0)) return;
+  for (const port of options.flatMap(({ ports }) => ports))
+    for (const user of view.catalog.portUsers(port)) {
+      const machine = view.homeOf(user);
+      if (machine !== undefined && !units.includes(user) && !scores.has(machine)) scores.set(machine, -1);
+    }
+}
 
 export const hooks: DecisionHooks = {
   impliesExclusive: ({ flotilla }) => flotilla.addresses.length > 0,
+  canSharePort,
+  scoreMachines: preferUnusedPorts,
 };

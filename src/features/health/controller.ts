@@ -5,6 +5,7 @@ import type { LeaderContext } from "../../core/leader/context.ts";
 import type { Situation } from "../../core/leader/decisions/situation.ts";
 import { type Checks, servingStatusOn, startOn } from "../../core/leader/decisions/status.ts";
 import type { ControllerHooks } from "../../core/leader/hooks.ts";
+import type { Leader } from "../../core/leader/leader.ts";
 import { moveGroup, type PlannedMoves } from "../../core/leader/planned-moves.ts";
 import { proposeUntilTaken, resultOf } from "../../core/leader/propose.ts";
 import { createQueue, type Part, type Verdict } from "../../core/leader/queue.ts";
@@ -46,6 +47,7 @@ import {
   neighboursOf,
   nextCheckAtMs,
   noChecks,
+  ownAddresses,
   type PortHistory,
   type PortResult,
   portHealth,
@@ -78,7 +80,7 @@ interface Run {
 /** A new leader may have a failover to make, so its checks of running units wait. */
 const SETTLING_MS = 5_000;
 
-export function createPortChecks(context: LeaderContext): PortChecks {
+export function createPortChecks(context: Leader): PortChecks {
   const { view, clock, controllers, situation } = context;
   const { state, catalog } = view;
   const proxies = new Set<string>();
@@ -193,8 +195,26 @@ interface PortCheck {
   onConnecting(): void;
 }
 
+/** Units that listen on different addresses can share a port, so a waiting one may now have a machine. */
+function recordListening(
+  { view, placer, watchers }: Leader,
+  unit: string,
+  port: number,
+  addresses: readonly string[],
+): void {
+  const known = view.listening.get(unit);
+  if (addresses.length === 0 || known?.get(port)?.join() === addresses.join()) return;
+  view.listening.set(unit, new Map(known).set(port, addresses));
+  const users = [...view.catalog.portUsers({ name: "", protocol: "tcp", port })];
+  placer.consider(
+    users.filter((user) => placer.refusals(user).length > 0),
+    false,
+  );
+  watchers.touch(users);
+}
+
 /** Checks the ports of a running unit once. Never rejects. */
-async function checkPorts(context: LeaderContext, check: PortCheck): Promise<PortResult> {
+async function checkPorts(context: Leader, check: PortCheck): Promise<PortResult> {
   try {
     return await probePorts(context, check);
   } catch (error) {
@@ -202,7 +222,8 @@ async function checkPorts(context: LeaderContext, check: PortCheck): Promise<Por
   }
 }
 
-async function probePorts({ view, controllers }: LeaderContext, check: PortCheck): Promise<PortResult> {
+async function probePorts(leader: Leader, check: PortCheck): Promise<PortResult> {
+  const { view, controllers } = leader;
   const { unit, machine, proxies, history } = check;
   const { machines } = view.state;
   const [link, address] = [controllers.get(machine)?.link, machines.get(machine)?.address];
@@ -223,6 +244,7 @@ async function probePorts({ view, controllers }: LeaderContext, check: PortCheck
       ...neighboursOf(view, unit),
     };
   });
+  for (const facts of ports) recordListening(leader, unit.name, facts.port, ownAddresses(facts));
   const verdict = (attempts: readonly (readonly Attempt[])[]) =>
     faultAmong(
       ports.map((facts, index) => ({ ...facts, fault: judgePort(facts, attempts[index] ?? []) })),
@@ -272,7 +294,7 @@ interface HealthChecks extends Part {
   readonly direct: Checks;
 }
 
-function createHealthChecks(context: LeaderContext): HealthChecks {
+function createHealthChecks(context: Leader): HealthChecks {
   const { view, clock, propose, controllers, situation } = context;
   const answers = new Map<string, HealthAnswers>();
   const ports = createPortChecks(context);

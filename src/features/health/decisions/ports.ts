@@ -80,6 +80,20 @@ function sortListeners({ listeners, port, owners, isRouted, hasLocalClients, isH
  */
 export const needsAttempts = (facts: PortFacts): boolean => !sortListeners(facts).isServed;
 
+/** The IP addresses on which the unit itself has the port open. */
+export const ownAddresses = (facts: PortFacts): string[] =>
+  sortListeners(facts)
+    .own.map(({ address }) => ipOf(address))
+    .sort();
+
+/** The kernel writes an address as little-endian words. An IPv4 address that is mapped to IPv6 counts as itself. */
+function ipOf(address: string): string {
+  const words = address.replace(/^0{16}FFFF0000/, "").match(/.{8}/g) ?? [];
+  const bytes = words.flatMap((word) => word.match(/../g)?.reverse() ?? []);
+  if (words.length === 1) return bytes.map((byte) => Number.parseInt(byte, 16)).join(".");
+  return new URL(`http://[${bytes.join("").match(/.{4}/g)?.join(":")}]`).hostname.slice(1, -1);
+}
+
 /** Whether another process gets connections that are meant for the unit. */
 export const hasRival = (facts: PortFacts): boolean => sortListeners(facts).rival !== undefined;
 

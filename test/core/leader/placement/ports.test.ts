@@ -203,4 +203,50 @@ test("a unit that was unloaded does not return to a port that another one has ta
   assert.equal([home("blue.service"), home("green.service")], [undefined, "m1"]);
 });
 
+/** Starts v1, v2 and so on, each with a virtual address. `listening` gives the addresses of its sockets in the kernel's notation. */
+async function withAddresses(machines, count, command, listening, port = "80") {
+  const cluster = await scene(...machines);
+  for (const { link } of Object.values(cluster.machines))
+    link.findListeners = async (unit) =>
+      listening(unit[1]).map((address) => ({ port: 80, address, isLoopback: false, holders: [] }));
+  const numbers = Array.from({ length: count }, (_, index) => index + 1);
+  const text = (n) => `${service(port, "", command(`198.51.100.${n}`))}Address=198.51.100.${n}/24\n`;
+  await cluster.start(Object.fromEntries(numbers.map((n) => [`v${n}.service`, text(n)])));
+  await cluster.pass(5_000);
+  return { ...cluster, homes: () => numbers.map((n) => cluster.home(`v${n}.service`)) };
+}
+const own = (n) => [`0${n}6433C6`];
+
+for (const [how, command, listening, port] of [
+  ["in their commands", (ip) => `-p ${ip}:80 --db 127.0.0.1:5432`, own],
+  ["in files of the machines", () => "/etc/web.conf", own],
+  ["on IPv6 sockets", () => "", (n) => [`0000000000000000FFFF0000${own(n)}`]],
+  ["for UDP", (ip) => `--listen-address=${ip}`, () => [], "53/udp"],
+])
+  test(`units that bind their own addresses ${how} share a port, also after a failover`, async () => {
+    const { homes, cutOff, pass, problems } = await withAddresses(["m1", "m2"], 3, command, listening, port);
+    assert.equal(homes(), ["m1", "m2", "m1"]);
+    cutOff("m1");
+    await pass(60_000);
+    assert.equal([homes(), problems()], [["m2", "m2", "m2"], []]);
+  });
+
+for (const [where, listening] of [
+  ["all addresses", () => ["00000000"]],
+  ["all IPv6 addresses", () => ["0".repeat(32)]],
+  ["loopback too", (n) => [...own(n), "0100007F"]],
+  ["the address of their machine", (n) => [`0${n}0200C0`]],
+])
+  test(`units with virtual addresses stay apart if they listen on ${where}`, async () => {
+    const { homes, cutOff, pass } = await withAddresses(
+      ["m1", "m2"],
+      2,
+      (ip) => `--announce ${ip}`,
+      listening,
+    );
+    cutOff("m1");
+    await pass(60_000);
+    assert.equal(homes(), [undefined, "m2"]);
+  });
+
 test.run();
