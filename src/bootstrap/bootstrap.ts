@@ -2,7 +2,13 @@ import type { MachineView } from "../api/contract/machine.ts";
 import type { MachineFile } from "../core/lease/machine-files.ts";
 import { nameOf } from "../core/raft/identity.ts";
 import { FlotillaError } from "../util/error.ts";
-import { advanceCaRotation, type ClusterCredentials, ensureCredentials, isCaRotating } from "./authority.ts";
+import {
+  advanceCaRotation,
+  type ClusterCredentials,
+  clientOf,
+  ensureCredentials,
+  isCaRotating,
+} from "./authority.ts";
 import type { ListedMachine } from "./cluster-file.ts";
 import { dryRunCluster } from "./dry-run.ts";
 import { awaitReady, enrolMachines } from "./enrolment.ts";
@@ -13,6 +19,7 @@ import { assembleMembers } from "./membership.ts";
 import { checkConnections, expectNames } from "./network.ts";
 import { isForeign, localNode, planMachines, planQuorum, type Quorum, type SeenMember } from "./plan.ts";
 import { installPackages, prepareMachines, preparePools, retireSshKeys } from "./prepare.ts";
+import { askReady, reportLostProtection } from "./protection.ts";
 import { recoverState } from "./recovery.ts";
 import { findRelease } from "./release.ts";
 import { problemOfError, type Run, withoutFailed } from "./run.ts";
@@ -95,12 +102,17 @@ async function bringUp(
     await prepareMachines(run, own, { steps, files }, release);
     const able = withoutFailed(run, members);
     const assembling = { members: able, quorum: quorumOf(able), credentials, steps, files };
+    const [outdated, ...others] = able
+      .filter(({ survey }) => survey.isActive && survey.release !== release.name)
+      .map(({ machine }) => machine);
+    const before = outdated && (await askReady(run, clientOf(run, credentials, outdated, others)));
     const client = await assembleMembers(run, assembling);
     await enrolMachines(run, client, withoutFailed(run, own));
     await retireMembers(run, client, withoutFailed(run, own));
     const machines = await awaitReady(run, client, own);
     await expectNames(run, own, machines);
     await retireSshKeys(run, client, own, machines, steps);
+    if (before) await reportLostProtection(run, client, before);
     return machines;
   } catch (error) {
     run.signal.throwIfAborted();

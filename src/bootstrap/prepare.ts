@@ -4,6 +4,7 @@ import { gzip } from "node:zlib";
 import type { Client } from "../api/client/client.ts";
 import type { MachineView } from "../api/contract/machine.ts";
 import { sudoFiles } from "../core/machine/files/files.ts";
+import { runAsRoot } from "../core/machine/ssh/exec.ts";
 import type { Connection } from "../core/machine/ssh/ssh.ts";
 import { poolDirectory } from "../features/datasets/options/data.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
@@ -13,6 +14,7 @@ import { keyComment, ownNodeIn } from "./member-files.ts";
 import type { Assembling } from "./membership.ts";
 import { isForRestart, type Preparation, sshKeysOf } from "./plan.ts";
 import type { Release } from "./release.ts";
+import { epelHint, judgeRestic } from "./restic.ts";
 import { forEachMachine, type Run, withoutFailed } from "./run.ts";
 import {
   authorizeKeys,
@@ -32,9 +34,12 @@ const INSTALL_MS = 30 * 60_000;
 
 /** Installs the packages of cluster.toml that a machine lacks. Their services are left disabled. */
 export async function installPackages(run: Run, sites: readonly Site[]): Promise<void> {
-  await forEachMachine(run, sites, (site) =>
-    installMissing(run, site, [...new Set([...run.file.packages, ...site.machine.packages])]),
-  );
+  await forEachMachine(run, sites, async (site) => {
+    await installMissing(run, site, [...new Set([...run.file.packages, ...site.machine.packages])]);
+    const { stdout } = await runAsRoot(site.connection, ["sh", "-c", "restic version"]);
+    const outdated = judgeRestic(stdout);
+    if (outdated) run.report.warn(site.machine.name, outdated);
+  });
 }
 
 /** Rejects with "packages-failed". */
@@ -54,7 +59,9 @@ async function installMissing(
       (cause) => {
         const hint = describeError(cause).includes("Could not get lock")
           ? "another program is installing packages; run bootstrap again when it has finished"
-          : "check the names under packages in cluster.toml, and the machine's package sources";
+          : /(find a match|match for argument):.* restic/.test(describeError(cause))
+            ? epelHint
+            : "check the names under packages in cluster.toml, and the machine's package sources";
         throw new FlotillaError("packages-failed", `cannot install ${packages.join(", ")}`, { cause, hint });
       },
     );

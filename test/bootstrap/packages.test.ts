@@ -3,6 +3,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "no
 import { tmpdir } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { judgeRestic } from "../../src/bootstrap/restic.ts";
 import { shellScript, withDurableWrites } from "../../src/util/shell-script.ts";
 
 /** Installs the package `app` with imitations of apt, dpkg and systemctl. `update` is the body of `apt-get update`. */
@@ -69,6 +70,15 @@ test("a lock that stays is named as the cause", () => {
 test("an interrupted installation is completed, and the services that it enabled are disabled", () => {
   const { status, stdout } = install("touch lists", 300, true);
   assert.equal([status, stdout], [0, "app.service\napp-helper.service\n"]);
+});
+
+test("only a restic before 0.14 draws a warning", () => {
+  assert.match(
+    judgeRestic("restic 0.12.1 compiled with go1.18.1 on linux/amd64")?.message ?? "",
+    "has 0.12.1",
+  );
+  for (const output of ["", "restic 0.14.0 compiled", "restic 1.2.0 compiled"])
+    assert.is(judgeRestic(output), undefined);
 });
 
 test.run();

@@ -1,4 +1,5 @@
 import { randomBytes } from "node:crypto";
+import { epelHint } from "../restic.ts";
 import type { MachineProblem } from "../verdict.ts";
 import type { Description } from "./description.ts";
 import { privateNetworks } from "./draft.ts";
@@ -97,5 +98,10 @@ export function warningsOn(application: Application, machine: Description): Mach
     message: "bootstrap cannot install packages, because the machine has neither apt-get nor dnf",
     hint: `install the equivalents of Debian's ${application.packages["apt-get"]?.join(", ")}`,
   };
-  return [...(machine.packageManager === undefined ? [manual] : []), ...application.problemsOn(machine)];
+  const epel: MachineProblem = { message: `${machine.system} does not include restic`, hint: epelHint };
+  return [
+    ...(machine.packageManager === undefined ? [manual] : []),
+    ...(/^(rhel|centos|rocky|almalinux|ol) /.test(machine.system) ? [epel] : []),
+    ...application.problemsOn(machine),
+  ];
 }
