@@ -110,19 +110,32 @@ export function parseDirectorySettings(
   const keepsName = ({ name, earlier }: Expanded): boolean =>
     earlier !== name && !named.has(earlier) && isCreatedAs(earlier, name);
   const patternOf = (one: Expanded): string => (keepsName(one) ? one.earlier : one.name);
+  // Such a pattern matched nothing in release 0.5.0. Expanding it now would let --prune destroy units.
+  const ignored = (owns ?? []).filter(hasNestedBraces).map((pattern) => ({
+    at: placeOf(["owns"]),
+    message: `${pattern} is ignored, because braces cannot be nested; write a separate entry for each group`,
+  }));
   return {
     states: stated.map((one) => ({ pattern: patternOf(one), desired: one.desired, at: one.at })),
-    warnings: stated.filter(keepsName).map(({ name, earlier, at }) => ({
-      at,
-      message: `${name} is taken as ${earlier}, which an earlier release created without the leading zeros; remove the zeros from the range, or destroy ${earlier}`,
-    })),
+    warnings: [
+      ...ignored,
+      ...stated.filter(keepsName).map(({ name, earlier, at }) => ({
+        at,
+        message: `${name} is taken as ${earlier}, which an earlier release created without the leading zeros; remove the zeros from the range, or destroy ${earlier}`,
+      })),
+    ],
     rendered: render.map(({ template, set, values }, index) => ({
       template,
       set: Object.fromEntries(Object.entries(set).map(([name, value]) => [name, asSetting(value)])),
       values,
       at: placeOf(["render", index]),
     })),
-    owns: owns && expandList(owns, placeOf(["owns"])).map(patternOf),
+    owns:
+      owns &&
+      expandList(
+        owns.filter((one) => !hasNestedBraces(one)),
+        placeOf(["owns"]),
+      ).map(patternOf),
   };
 }
 
@@ -137,6 +150,8 @@ function asSetting(value: Value): string | string[] {
   return items.length === 1 && !isOnePath ? only : items;
 }
 
+const hasNestedBraces = (text: string): boolean => /\{[^}]*\{/.test(text);
+
 const RANGE_MAX = 1_000;
 /** For all lists of a flotilla.toml together. */
 export const NAMES_MAX = 10_000;
@@ -150,7 +165,7 @@ export function expandBraces(text: string, at?: string, room = NAMES_MAX): strin
   const refuse = (problem: string, hint: string): never => {
     throw new FlotillaError("settings-invalid", `${text}: ${problem}`, { at, hint });
   };
-  if (/\{[^}]*\{/.test(text)) refuse("braces cannot be nested", "write a separate entry for each group");
+  if (hasNestedBraces(text)) refuse("braces cannot be nested", "write a separate entry for each group");
   const checked = text.replace(/\{([^{}]*)\}/g, (group, inside: string) => {
     // Unlike in a shell, `{a}` is `a`.
     if (!inside.includes("..")) return inside.includes(",") ? group : inside;

@@ -49,5 +49,10 @@ remove_locks() (
 with_exclusive_lock() {
   if output=$(restic "$@" 2>&1) || output=$(remove_locks 2>&1 && restic "$@" 2>&1); then return; fi
   echo "$output" >&2
-  case $output in *'repository is already locked'*) return 1 ;; *) exit 1 ;; esac
+  case $output in
+    *'repository is already locked'*) return 1 ;;
+    # The snapshot is saved. Before 0.19, restic itself only warned of this.
+    *'failed to remove one or more snapshots'*) output='warning: old snapshots cannot be deleted; for an append-only repository, set DataKeep=all' ;;
+    *) exit 1 ;;
+  esac
 }

@@ -10,7 +10,7 @@ sqlite_query() {
   elif python3 -Ic 'import sqlite3' 2>/dev/null; then
     confined "$1" python3 -Ic 'import sqlite3, sys
 for row in sqlite3.connect("database").execute(sys.argv[1]): print(row[0])' "$2"
-  else echo "sqlite-missing: install sqlite3 on this machine to check $name"
+  else echo no-program
   fi
 }
 
@@ -27,7 +27,9 @@ check_database() (
   cd "$SCRATCH" && rm -rf sqlite
   case $answer in
     ok) checked "the SQLite database $name" ;;
-    sqlite-missing:*) echo "$answer" >&2; exit 1 ;;
+    no-program)
+      echo "warning: install sqlite3 or python3 on this machine to check the SQLite database $name" >&2
+      checked "only the bytes of $name, because sqlite3 is missing" ;;
     *'no such '[cfm]* | *'unknown function'* | *'no such tokenizer'*) checked "only the bytes of $name, which needs an extension of SQLite" ;;
     *'malformed database schema'*'syntax error'* | *'unknown table option'*) checked "only the bytes of $name, which needs a newer SQLite" ;;
     *) fail backup-refuted "the SQLite database $name is corrupt: $(echo "$answer" | tail -n 3 | tr '\n' ' ')" ;;
