@@ -54,6 +54,7 @@ for arch in ${@:-amd64 arm64}; do
     printf '#!/bin/sh\nexec /usr/lib/flotilla/node /usr/lib/flotilla/dist/%s.js "$@"\n' $program >"$root/usr/bin/$program"
     chmod 755 "$root/usr/bin/$program"
   done
+  ln -s flotillactl "$root/usr/bin/flotilla"
   for page in dist/man/*; do
     section=${page##*.}
     mkdir -p "$root/usr/share/man/man$section"

@@ -121,7 +121,12 @@ export function createTlsTransport(options: TlsTransportOptions): Transport {
 function listenTls({ credentials, log }: TlsTransportOptions, onSocket: (socket: TLSSocket) => void): Server {
   const limits = { handshakeTimeout: helloMs, minVersion: "TLSv1.3" } as const;
   const server = createServer({ ...credentials, ...limits, requestCert: true }, onSocket);
-  server.on("tlsClientError", (error) => log("info", `rejected a peer connection: ${error.message}`));
+  server.on("tlsClientError", (error: NodeJS.ErrnoException, socket) => {
+    // A connection test, such as bootstrap's, disconnects before the handshake. Node reports a refused certificate with the same code.
+    const refusal = socket.authorizationError;
+    if (refusal || error.code !== "ECONNRESET")
+      log("info", `rejected a peer connection: ${refusal ?? error.message}`);
+  });
   return server;
 }
 

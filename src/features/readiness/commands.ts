@@ -129,6 +129,28 @@ export function lostIn({ machines, waiting, failing }: ReadyAnswer): ReadonlySet
   return new Set([...[...ending, ...waiting, ...failing].map(({ units }) => units[0] ?? ""), ...stopping]);
 }
 
+/** A sentence for each group that would have survived the loss of its machine before, and would not now. */
+export function describeLostProtection(before: ReadyAnswer, after: ReadyAnswer): string[] {
+  const groupsOf = ({ machines }: ReadyAnswer) => machines.flatMap(({ groups }) => groups);
+  const safe = new Set(groupsOf(before).flatMap(({ survives, units }) => (survives ? units : [])));
+  const causesOf = (group: GroupLossView): string[] => [
+    ...after.failing.flatMap(({ unit, problem }) => (group.units.includes(unit) ? problem : [])),
+    ...foldReasons(group.reasons),
+    ...(group.obstacles ?? []),
+    ...group.mounts.map(({ problem }) => problem),
+    ...describeData(group).map((line) => line.trim()),
+  ];
+  return [
+    ...groupsOf(after).flatMap((group) => (group.survives ? [] : { group, causes: causesOf(group) })),
+    ...after.waiting.map((group) => ({ group, causes: foldReasons(group.reasons) })),
+  ]
+    .filter(({ group }) => group.units.some((unit) => safe.has(unit)))
+    .map(
+      ({ group, causes }) =>
+        `${formatGroup(group)} would no longer survive the loss of a machine: ${termsOf(group)(causes.join("; "))}`,
+    );
+}
+
 /** m2 comes before m10. */
 const byName = new Intl.Collator("en", { numeric: true });
 

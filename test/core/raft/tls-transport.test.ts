@@ -97,9 +97,13 @@ test("who has a certificate of another authority, or of another member, is not h
     snapshotSent: () => {},
     removed: () => {},
   });
+  await once(connect(at.port, host).end().resume(), "close");
   const foreign = await seat("n2", await (await createAuthority()).issue("n2"));
   const disguised = await seat("n3", await authority.issue("n4"));
   const honest = await seat("n5");
+  assert.equal(log, [], "a connection test is no fault");
+  connect(at.port, host).end("this is not TLS\n").resume();
+  await until("the refusal", () => log.some((line) => line.includes("rejected a peer")));
   const senders = [foreign, disguised, honest].map((sender) => transportOf(sender));
   for (const sender of senders) sender.setPeers(new Map([[at.id, addressOf(at)]]));
   await until("the honest one", () => {

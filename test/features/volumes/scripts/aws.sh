@@ -14,7 +14,7 @@ keep() { echo "$instance $state $device $tag" >"$CLOUD"; }
 [[ $(option --query "$@") != *\\* ]] || { echo "Bad value for --query: Bad jmespath expression: Unknown token" >&2; exit 252; }
 case $2 in
   describe-volumes)
-    [[ $* == *attachment.instance-id* ]] && { [ "$instance" = "$EBS_INSTANCE" ] && echo "$device"; exit 0; }
+    [[ $* == *attachment.instance-id* ]] && { cat "$CLOUD.others" 2>/dev/null; [ "$instance" = "$EBS_INSTANCE" ] && echo "$device"; exit 0; }
     if [[ $* == *MultiAttachEnabled* ]]; then
       if [ -e "$CLOUD.multi" ]; then printf 'True\t'; else printf 'False\t'; fi
     fi

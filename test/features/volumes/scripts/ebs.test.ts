@@ -23,7 +23,7 @@ test.after(() => rmSync(directory, { recursive: true }));
 test.before.each(() => {
   writeFileSync(cloud, "None None None None\n");
   writeFileSync(`${cloud}.calls`, "");
-  for (const fault of ["hung", "multi", "warning"]) rmSync(`${cloud}.${fault}`, { force: true });
+  for (const fault of ["hung", "multi", "warning", "others"]) rmSync(`${cloud}.${fault}`, { force: true });
 });
 
 const calls = () => readFileSync(`${cloud}.calls`, "utf8");
@@ -102,6 +102,12 @@ test("a Multi-Attach volume is not attached", () => {
 test("a warning of aws is not read as its answer", () => {
   writeFileSync(`${cloud}.warning`, "PythonDeprecationWarning: upgrade soon\n");
   assert.equal(driver("m1", "owner"), { status: 0, said: "", problem: "" });
+});
+
+test("a device name is taken in either spelling", () => {
+  writeFileSync(`${cloud}.others`, "/dev/xvdf\t/dev/sdg\txvdh\n");
+  writeFileSync(join(devices, "xvdi"), "");
+  assert.is(driver("m1", "attach").said, join(devices, "xvdi"));
 });
 
 test.run();

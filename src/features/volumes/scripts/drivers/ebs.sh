@@ -29,10 +29,10 @@ node() {                                   # what the kernel calls it: by its id
   for name in "$by_id" "$device" "/dev/xvd${device##*/sd}"; do [ -b "$name" ] && { readlink -f "$name"; return; }; done
   return 1
 }
-free_name() {                              # a device name that no other volume of this instance has
+free_name() {                              # a device name that no other volume of this instance has; sdf and xvdf can be one device
   local used c
   used=$(ec2 describe-volumes --filters "Name=attachment.instance-id,Values=$me" --query 'Volumes[].Attachments[].Device') || exit
-  for c in f g h i j k l m n o p; do [[ $used == */dev/sd$c* ]] || { echo /dev/sd$c; return; }; done
+  for c in f g h i j k l m n o p; do [[ $used == *sd$c* || $used == *xvd$c* ]] || { echo /dev/sd$c; return; }; done
   echo "the instance has no free device name" >&2
   exit 1
 }
