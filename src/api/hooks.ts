@@ -1,6 +1,6 @@
 import type { ConnectOptionsOf, MachineRequests } from "./routes/machine-requests.ts";
 import type { Explained } from "./server/explain.ts";
-import type { Reply, Route } from "./server/route.ts";
+import type { Call, Reply, Route } from "./server/route.ts";
 
 /** What a feature adds to the API. */
 export interface RouteHooks {
@@ -8,6 +8,11 @@ export interface RouteHooks {
   readonly routes: readonly Route[];
   /** For endpoints that implement a foreign protocol. */
   readonly dialect?: Dialect;
+  /** Wraps each change that the leader handles, whatever its route. At most one feature provides this. */
+  aroundChange?(
+    call: Pick<Call, "leading" | "request" | "key">,
+    work: () => Promise<unknown>,
+  ): Promise<unknown>;
   /** What the routes do on machines. The feature declares these functions in `MachineRequests`. */
   machineRequests?(to: ConnectOptionsOf): Partial<MachineRequests>;
 }

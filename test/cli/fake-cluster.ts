@@ -31,7 +31,7 @@ import {
   unitsQuery,
 } from "../../src/api/contract/unit.ts";
 import { parseUnitWith } from "../../src/core/unit/unit.ts";
-import { checkRequest } from "../../src/features/apply/routes.ts";
+import { checkRequest } from "../../src/features/apply/routes/hooks.ts";
 import { type RebootsAnswer, rebootPlanQuery, rebootRequest } from "../../src/features/maintenance/routes.ts";
 import { rollbackRequest } from "../../src/features/rollouts/routes.ts";
 import { releaseVolumeRequest } from "../../src/features/volumes/routes/hooks.ts";

@@ -29,7 +29,9 @@ function unreachable(
       "endpoint-untrusted",
       `TLS connection to ${place} failed: ${cause.reason ?? cause.message}`,
       {
-        hint: "set --ca-file to the cluster's CA, and --cert-file and --key-file to a client certificate signed by it",
+        hint: code.endsWith("_EXPIRED")
+          ? "run flotillactl bootstrap cluster.toml to renew the certificates"
+          : "set --ca-file to the cluster's CA, and --cert-file and --key-file to a client certificate signed by it",
       },
     );
   if (isConnected && code !== "ETIMEDOUT")
@@ -173,6 +175,8 @@ export interface ClientOptions {
   readonly retryForMs?: number;
   /** A bearer token that is sent with every request. */
   readonly token?: string | undefined;
+  /** Further headers of every request. */
+  readonly headers?: Readonly<Record<string, string>>;
   /** Opens the connections, if they are not direct. */
   readonly dial?: Dial | undefined;
   /** If set, reads are answered without a quorum, and this callback receives the age of each answer. */
@@ -347,6 +351,7 @@ function open(
   options: ClientOptions,
 ) {
   const headers = {
+    ...options.headers,
     ...(body === undefined
       ? {}
       : { "content-type": `application/${Buffer.isBuffer(body) ? "octet-stream" : "json"}` }),

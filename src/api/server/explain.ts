@@ -36,6 +36,8 @@ const statuses: Readonly<Record<string, number>> = {
   "units-moving": 409,
   "request-cancelled": 409,
   "rollout-under-way": 409,
+  "apply-superseded": 409,
+  "migration-running": 409,
   "route-taken": 409,
   "too-many-routes": 409,
   "rollout-not-found": 404,

@@ -3,6 +3,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { z } from "zod";
 import type { TokenRecord } from "../../core/cluster/credentials.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
+import { hooksOf } from "../../core/feature.ts";
 import type { Clock } from "../../util/clock.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { expectManyBuffers } from "../../util/heap.ts";
@@ -14,7 +15,7 @@ import type { Dialect } from "../hooks.ts";
 import { confirmed, type Leading } from "../routes/leading.ts";
 import { type Caller, callerOf, type Entrance, expectRole, forwardedRoleOf, type Rate } from "./caller.ts";
 import { dialectOf, explain, Refusal } from "./explain.ts";
-import { createRouter, type Found, json, Reply, type Route, sendReply } from "./route.ts";
+import { type Call, createRouter, type Found, json, Reply, type Route, sendReply } from "./route.ts";
 
 /**
  * Ties each key to the request that it came with. A key that comes back with another request is a mistake, which the answer to
@@ -170,7 +171,7 @@ export function createRequestHandler(
       });
     };
     const change = (key: string): Promise<unknown> =>
-      leading ? leading.leader.clients.serve(key, goneSignal(response), () => run(key)) : run(key);
+      leading ? serveChange({ ...call, key }, goneSignal(response), () => run(key)) : run(key);
     const result = given.key === "" ? await run("") : await keys.use(given, front.changes().answers, change);
     return result instanceof Reply ? result : json(200, result);
   };
@@ -198,6 +199,19 @@ export function createRequestHandler(
   };
   return (request: IncomingMessage, response: ServerResponse, entrance: Entrance): void =>
     void serve(request, response, entrance);
+}
+
+function serveChange(
+  call: Pick<Call, "leading" | "request" | "key">,
+  signal: AbortSignal,
+  work: () => Promise<unknown>,
+): Promise<unknown> {
+  const feature = hooksOf("routes").find(({ aroundChange }) => aroundChange);
+  return call.leading.leader.clients.serve(
+    call.key,
+    signal,
+    () => feature?.aroundChange?.(call, work) ?? work(),
+  );
 }
 
 /** Returns a map for open requests, each with a check that throws once its caller has lost access. Such a request is ended. */

@@ -1,4 +1,4 @@
-import type { Changes } from "../cluster/command.ts";
+import type { Changes, Command } from "../cluster/command.ts";
 import type { Leader } from "./leader.ts";
 import type { AllowedLoss, MoveConsent, MovingUnits, Preparation } from "./planned-moves.ts";
 
@@ -6,6 +6,8 @@ import type { AllowedLoss, MoveConsent, MovingUnits, Preparation } from "./plann
 export interface ControllerHooks {
   /** The tasks that every leader runs for the length of its term. */
   readonly controllers?: readonly ControllerDefinition[];
+  /** The last check of a request's command, by its idempotency key. Throws to refuse it. */
+  checkProposal?(leader: Leader, command: Command, key: string): void;
   /** The unit that has to restart before this one does. */
   restartsAfter?(leader: Leader, unit: string): string | undefined;
   /** What has to reach a machine before a unit starts or stops. Pass it to `leader.startOrder.look` when it may have arrived. */

@@ -1,9 +1,11 @@
 import { limitConcurrency } from "../../util/concurrency.ts";
+import type { Command } from "../cluster/command.ts";
+import type { Answer } from "../cluster/state.ts";
 import { hooksOf } from "../feature.ts";
 import { createView } from "../schedule/view.ts";
 import { parseUnit } from "../unit/unit.ts";
 import { createBacklog } from "./backlog.ts";
-import { type Clients, createClients, requestCancelled } from "./clients.ts";
+import { type Clients, createClients } from "./clients.ts";
 import { createContext, type LeaderContext, type LeaderOptions } from "./context.ts";
 import { takeoverInMs } from "./decisions/machine-loss.ts";
 import { decideCapacity } from "./decisions/reports.ts";
@@ -192,14 +194,19 @@ function createLeader(
   const handover = (): Handover => createHandover(leader, consensus, leader.renewals);
   const context = createContext(options, { view, controllers, order: startOrder, observed });
   const clients = createClients();
+  const proposeChecked = async (command: Command, key: string): Promise<Answer> => {
+    clients.expectWaiting(key);
+    for (const feature of hooks) feature.checkProposal?.(leader, command, key);
+    return context.propose(command, key);
+  };
   const leader = {
     ...context,
     ...{ consensus, replica, operate, startOrder, clients, end },
     // Further commands of a request have keys of their own, so a change that has begun is completed.
     propose: (command, key) =>
-      key !== undefined && clients.hasLeft(key) && !view.state.answers.has(key)
-        ? Promise.reject(requestCancelled())
-        : context.propose(command, key),
+      key === undefined || view.state.answers.has(key)
+        ? context.propose(command, key)
+        : proposeChecked(command, key),
     watchers: createWatchers(epoch),
     inTurn: limitConcurrency(1),
     signOfLife: async (machine) =>

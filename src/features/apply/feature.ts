@@ -3,7 +3,9 @@ import type { Feature } from "../../core/feature.ts";
 /** Deployment of a directory of units, with dry runs and drift detection. */
 export const apply: Feature = {
   name: "apply",
-  routes: () => import("./routes.ts"),
+  state: () => import("./state.ts"),
+  controller: () => import("./controller.ts"),
+  routes: () => import("./routes/hooks.ts"),
   commands: [
     {
       name: "apply",

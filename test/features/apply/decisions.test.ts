@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { dropInPath } from "../../../src/core/lease/drop-in.ts";
 import type { Wanted } from "../../../src/core/reconcile/wanted.ts";
-import { findDrift } from "../../../src/features/apply/decisions.ts";
+import { findDrift } from "../../../src/features/apply/decisions/drift.ts";
 import { parseShown } from "../../../src/features/apply/scripts.ts";
 
 const name = "web.service";

@@ -43,12 +43,13 @@ export const listBriefly = (names: readonly string[]): string =>
 
 /** Proposes a submission of `units`, in several entries if necessary, and returns the outcomes. */
 export async function proposeSubmission(
-  { view, propose, clients }: Leader,
+  leader: Leader,
   whole: SubmitCommand,
   units: readonly Unit[],
   key: string,
   expectSpace: (bytes: number) => void,
 ): Promise<unknown> {
+  const { view, propose, clients } = leader;
   const { state } = view;
   // A repeated request may be divided differently, so only the last part is remembered. The others change nothing twice.
   const lastKey = `${key}/last`;
@@ -59,6 +60,7 @@ export async function proposeSubmission(
   if (outcomes.some(({ outcome }) => outcome === "differs")) return outcomes;
   expectSpace(bytes);
   clients.expectWaiting(key);
+  for (const feature of hooksOf("controller")) feature.checkProposal?.(leader, whole, key);
   for (const command of commands)
     resultOf(await propose(command, command === commands.at(-1) ? lastKey : undefined));
   return outcomes;

@@ -8,16 +8,13 @@ import {
   printLines,
   printWithDifferences,
   requireConsent,
-  tell,
   tellError,
 } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
-import { canRoll } from "../../../compat/commands/earlier-members.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { deliverArtifacts } from "../../artifacts/commands/deliver.ts";
 import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
 import { tellFindings } from "../../replica-sets/commands/replica-set.ts";
-import { followRollout, rolloutsOver } from "../../rollouts/commands/follow.ts";
 import { isDifferent } from "./describe.ts";
 import { describeEndpoints } from "./endpoints.ts";
 import { execute } from "./execute.ts";
@@ -34,12 +31,14 @@ import {
 } from "./review.ts";
 import { reach } from "./stages.ts";
 import { addReadOptions, type ReadOptions, type Survey, survey } from "./survey.ts";
+import { takeTurn } from "./turn.ts";
 
 interface Options extends ReadOptions, PruneConsent {
   readonly dryRun?: boolean;
   readonly prune?: boolean;
   readonly repair?: boolean;
   readonly retry: boolean;
+  readonly takeOver?: boolean;
   readonly yes?: boolean;
   readonly json?: boolean;
   readonly timeout?: number;
@@ -49,11 +48,21 @@ async function apply(directory: string, options: Options, command: Command): Pro
   const session = await openSession(command);
   if (options.json) muffle();
   const how = { isPruning: options.prune ?? false, isRetrying: options.retry };
-  const timeoutMs = timeoutMsOf(options);
   const takeSurvey = () => survey(session, directory, how, options).catch(refuseSurvey(options));
-  let found = await takeSurvey();
-  if (!options.dryRun && (await canRoll(session.client)) && (await awaitRollouts(session, found, timeoutMs)))
-    found = await takeSurvey();
+  if (options.dryRun) return applySurvey(session, await takeSurvey(), directory, options);
+  const turn = { directory, timeoutMs: timeoutMsOf(options), isTakingOver: options.takeOver ?? false };
+  await takeTurn(session, turn, takeSurvey, (admitted, found) =>
+    applySurvey(admitted, found, directory, options),
+  );
+}
+
+async function applySurvey(
+  session: Session,
+  found: Survey,
+  directory: string,
+  options: Options,
+): Promise<void> {
+  const timeoutMs = timeoutMsOf(options);
   const reviewed = await review(session, found, options);
   const { plan, units, stages, warnings, blocked, refusal } = reviewed;
   const names = units.map(({ unit }) => unit.name);
@@ -111,19 +120,6 @@ async function clearRollbacks({ client }: Session, { units, known }: Survey): Pr
   if (names.length > 0) await client.desire({ names, desired: "launched" });
 }
 
-/** Waits for the rollouts that an earlier command began, because they still change the units. Returns whether there were any. */
-async function awaitRollouts(session: Session, { units }: Survey, timeoutMs: number): Promise<boolean> {
-  const rollouts = await rolloutsOver(
-    session.client,
-    units.map(({ unit }) => unit.name),
-  );
-  for (const rollout of rollouts) {
-    tell(`Waiting for the rollout of ${rollout.name}, which is in progress`);
-    await followRollout(session, rollout, timeoutMs);
-  }
-  return rollouts.length > 0;
-}
-
 /**
  * Runs every part, even after units have failed. Any other error, such as an unreachable cluster, stops it. Throws the
  * first error.
@@ -176,6 +172,7 @@ export function define(command: Command): void {
     .option("--repair", "also revert manual changes on the machines, as reported by diff")
     .option("-y, --yes", "prune without asking for confirmation")
     .option("--no-retry", "do not retry revisions that previously failed to start")
+    .option("--take-over", "interrupt another apply, rollout or migration of these units instead of waiting")
     .option("--json", "print the plan as JSON")
     .addOption(new Option("--timeout <seconds>", "timeout for each step (default 300)").argParser(atLeast(0)))
     .addHelpText(

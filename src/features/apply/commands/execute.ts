@@ -4,13 +4,20 @@ import { isRefusal } from "../../../cli/exit.ts";
 import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { throwOnFailures } from "../../../cli/units/failures.ts";
-import { describeWarning, submissionOf, type Warning, warningsIn } from "../../../cli/units/resolve.ts";
+import {
+  describeWarning,
+  submissionOf,
+  type Warning,
+  warningsIn,
+  withText,
+} from "../../../cli/units/resolve.ts";
 import { failuresAmong, type UnitFailure } from "../../../cli/units/wait.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
+import { FlotillaError } from "../../../util/error.ts";
 import { failuresOf, followRollout, rolloutFailed } from "../../rollouts/commands/follow.ts";
 import type { RolloutView } from "../../rollouts/routes.ts";
 import { describeEnd } from "./describe.ts";
-import { type Change, type Plan, replacedBy } from "./plan.ts";
+import { type Change, compareDefinitions, type Plan, replacedBy } from "./plan.ts";
 import {
   attempt,
   causesOf,
@@ -61,6 +68,7 @@ export async function execute(
       const rolledBack = failed.flatMap(({ step }) => step.changes);
       causes = causesOf([...failures, ...rolledBack].map(nameOf), stages);
       done.push(...changes.filter((change) => isSound(change) && !plan.prerequisites.includes(change)));
+      await expectOwnJobs(session, done.filter(isSound));
       await replacement.narrow(plan.changes.filter(isSound));
     }
     const rolled = stages.flat().flatMap((step) => step.rolled);
@@ -86,6 +94,23 @@ export async function execute(
   if (plan.removed.length === 0) return;
   await session.client.destroy({ names: plan.removed.map(nameOf) });
   await reach(session, plan.removed.map(nameOf), "gone", timeoutMs);
+}
+
+/**
+ * Commands other than apply need no admission, and neither do earlier clients. If one has replaced a migration, the success that
+ * this apply has seen says nothing about its own revision.
+ * @throws FlotillaError `apply-superseded`
+ */
+async function expectOwnJobs({ client }: Session, changes: readonly Change[]): Promise<void> {
+  const jobs = changes.filter(({ local }) => local.unit.isOneshot);
+  if (jobs.length === 0) return;
+  const { units } = await client.units({ names: jobs.map(nameOf), text: true });
+  const present = new Map(units.map((unit) => [unit.name, withText(unit)]));
+  const replaced = jobs.find(({ name, local }) => compareDefinitions(local, present.get(name)) === "changed");
+  if (replaced)
+    throw new FlotillaError("apply-superseded", `another command has replaced ${replaced.name}`, {
+      hint: "flotillactl diff shows what differs now; run apply again to restore your revision",
+    });
 }
 
 interface StageResult {

@@ -10,7 +10,7 @@ import { matchGlob } from "../../../core/unit/glob.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { isPart, ownedBy, parseUnit, type Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import type { CheckAnswer } from "../routes.ts";
+import type { CheckAnswer } from "../routes/hooks.ts";
 import type { SourceUnit } from "./directory.ts";
 import type { DirectorySettings, StatedUnits } from "./settings.ts";
 
@@ -244,7 +244,7 @@ function desiredOf(
   return isMinimum && known?.desired === "launched" ? "launched" : desired;
 }
 
-function compareDefinitions(source: SourceUnit, known: KnownUnit | undefined): Change["contents"] {
+export function compareDefinitions(source: SourceUnit, known: KnownUnit | undefined): Change["contents"] {
   if (known === undefined || known.isDestroyed) return "new";
   if (known.hash !== source.unit.hash) return "changed";
   if (differenceOf(source, known).length === 0) return "same";

@@ -4,7 +4,7 @@ import { unifiedDiff } from "../../../cli/output/diff.ts";
 import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import type { DriftAnswer } from "../routes.ts";
+import type { DriftAnswer } from "../routes/hooks.ts";
 import { reach } from "./stages.ts";
 
 export type Drifts = DriftAnswer["drifts"];

@@ -10,7 +10,7 @@ import { desires } from "../../../core/cluster/units.ts";
 import { type Catalog, closureOf, createCatalog } from "../../../core/schedule/catalog.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import type { PlannedRequest } from "../routes.ts";
+import type { PlannedRequest } from "../routes/hooks.ts";
 import { type Change, needsOf, type Plan, replacedBy } from "./plan.ts";
 
 export const nameOf = ({ name }: { readonly name: string }): string => name;

@@ -14,7 +14,7 @@ import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
 import { composeFileNames } from "../../containers/options/compose.ts";
 import { isContainer } from "../../containers/options.ts";
 import { serviceOf } from "../../proxy/options.ts";
-import type { CheckAnswer, DryRunRequest } from "../routes.ts";
+import type { CheckAnswer, DryRunRequest } from "../routes/hooks.ts";
 import type { ComposeTree } from "./compose.ts";
 import { readTree, readUnits, type SourceUnit, type Tree } from "./directory.ts";
 import { isOwned, type Plan, parseKnown, planApply, toCheck } from "./plan.ts";

@@ -1,4 +1,5 @@
 // Rollouts, artifacts and exports.
+import { existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { askProxy, proxyHosts } from "../clients.ts";
 import { apply, change, setWebVariable, WEB_FILE } from "../directory.ts";
@@ -54,6 +55,37 @@ export const releases: readonly Step[] = [
           return versions.size === 1 ? undefined : `the replicas run the versions ${[...versions]}`;
         });
       });
+      await apply(site);
+    },
+  },
+  {
+    name: "second-operator",
+    weight: 2,
+    run: async ({ site, choice, serial }) => {
+      const { operator } = site;
+      const [copy, otherVersion] = [`colleague-${serial}`, serial + 1_000_000];
+      const migration = "units/web/web-migrate.service";
+      operator.local("sed", "-i", "/^ExecStart=/i ExecStartPre=/bin/sleep 5", migration);
+      setWebVariable(site, "VERSION", otherVersion);
+      operator.local("cp", "-a", "units", copy);
+      setWebVariable(site, "VERSION", serial);
+      // Either may have to wait for the whole of the other.
+      const applyCopy = (directory: string) => operator.attempt("apply", directory);
+      const [isOwnDone, isOtherDone] = await Promise.all([
+        applyCopy("units"),
+        sleep(choice.between(0, 4_000)).then(() => applyCopy(copy)),
+      ]);
+      const released = [...(isOwnDone ? [serial] : []), ...(isOtherDone ? [otherVersion] : [])];
+      for (const version of released)
+        if (!existsSync(`${site.rig.storage.directory}/schema-${version}`))
+          site.report("false_reports", `apply exited with status 0, but migration ${version} did not finish`);
+      if (released.length > 0)
+        await claimReplicas(
+          site,
+          "two applies",
+          ({ version, isMigrated }) => isMigrated && released.includes(version),
+        );
+      operator.local("sed", "-i", "/^ExecStartPre=.bin.sleep 5/d", migration);
       await apply(site);
     },
   },

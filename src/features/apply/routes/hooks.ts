@@ -1,27 +1,28 @@
 import { z } from "zod";
-import { machineRef, type Of, revision, unitName } from "../../api/contract/common.ts";
-import { UNITS_PER_REQUEST_MAX } from "../../api/contract/parts.ts";
-import { desiredState, submitAnswer, submitOutcome, submitRequest } from "../../api/contract/unit.ts";
-import type { RouteHooks } from "../../api/hooks.ts";
-import { confirmed, type Leading, refer, revisionOf } from "../../api/routes/leading.ts";
-import type { ConnectOptionsOf } from "../../api/routes/machine-requests.ts";
-import { verifyInParts, withFileWarnings } from "../../api/routes/unit.ts";
-import { route } from "../../api/server/route.ts";
-import { includes, type Role } from "../../core/cluster/credentials.ts";
-import type { MachineRecord } from "../../core/cluster/state.ts";
-import type { Leader } from "../../core/leader/leader.ts";
-import type { GivenUnit } from "../../core/leader/requests/given-unit.ts";
-import { overSsh } from "../../core/machine/ssh/ssh.ts";
-import { plan } from "../../core/reconcile/plan.ts";
-import { pushedFilesOf, type Wanted, wantedOn } from "../../core/reconcile/wanted.ts";
-import { limitConcurrency } from "../../util/concurrency.ts";
-import { describeError, FlotillaError } from "../../util/error.ts";
-import { missingArtifacts } from "../artifacts/requests.ts";
-import { withoutSubnets } from "../containers/scripts/bridges.ts";
-import { withReplicationKey } from "../datasets/decisions/replication.ts";
-import { findDrift, surveyedUnit } from "./decisions.ts";
-import { checkUnits, dryRun } from "./requests.ts";
-import { type SurveyedUnit, surveyUnits, type UnitSurvey } from "./scripts.ts";
+import { machineRef, type Of, revision, unitName } from "../../../api/contract/common.ts";
+import { UNITS_PER_REQUEST_MAX } from "../../../api/contract/parts.ts";
+import { desiredState, submitAnswer, submitOutcome, submitRequest } from "../../../api/contract/unit.ts";
+import type { RouteHooks } from "../../../api/hooks.ts";
+import { confirmed, type Leading, refer, revisionOf } from "../../../api/routes/leading.ts";
+import type { ConnectOptionsOf } from "../../../api/routes/machine-requests.ts";
+import { verifyInParts, withFileWarnings } from "../../../api/routes/unit.ts";
+import { route } from "../../../api/server/route.ts";
+import { includes, type Role } from "../../../core/cluster/credentials.ts";
+import type { MachineRecord } from "../../../core/cluster/state.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
+import type { GivenUnit } from "../../../core/leader/requests/given-unit.ts";
+import { overSsh } from "../../../core/machine/ssh/ssh.ts";
+import { plan } from "../../../core/reconcile/plan.ts";
+import { pushedFilesOf, type Wanted, wantedOn } from "../../../core/reconcile/wanted.ts";
+import { limitConcurrency } from "../../../util/concurrency.ts";
+import { describeError, FlotillaError } from "../../../util/error.ts";
+import { missingArtifacts } from "../../artifacts/requests.ts";
+import { withoutSubnets } from "../../containers/scripts/bridges.ts";
+import { withReplicationKey } from "../../datasets/decisions/replication.ts";
+import { findDrift, surveyedUnit } from "../decisions/drift.ts";
+import { checkUnits, dryRun } from "../requests.ts";
+import { type SurveyedUnit, surveyUnits, type UnitSurvey } from "../scripts.ts";
+import { admissionRoutes, aroundChange } from "./admission.ts";
 
 export const checkRequest = submitRequest.pick({ units: true });
 const checkAnswer = z.strictObject({
@@ -257,7 +258,7 @@ const driftRoutes = [
   }),
 ];
 
-const routes = [...checkRoutes, ...driftRoutes];
+const routes = [...checkRoutes, ...driftRoutes, ...admissionRoutes];
 
 const machineRequests = (to: ConnectOptionsOf) => ({
   /** Reads the actual state of units on the machine. */
@@ -265,14 +266,14 @@ const machineRequests = (to: ConnectOptionsOf) => ({
     overSsh(to(machine), (connection) => surveyUnits(connection, units)),
 });
 
-export const hooks: RouteHooks = { routes, machineRequests };
+export const hooks: RouteHooks = { routes, machineRequests, aroundChange };
 
-declare module "../../api/hooks.ts" {
+declare module "../../../api/hooks.ts" {
   interface RouteLists {
     readonly apply: typeof routes;
   }
 }
 
-declare module "../../api/routes/machine-requests.ts" {
+declare module "../../../api/routes/machine-requests.ts" {
   interface MachineRequests extends ReturnType<typeof machineRequests> {}
 }

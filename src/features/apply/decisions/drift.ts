@@ -1,8 +1,8 @@
-import { dropInPath } from "../../core/lease/drop-in.ts";
-import { unitFilePath } from "../../core/lease/paths.ts";
-import { isRunning } from "../../core/reconcile/plan.ts";
-import type { Wanted } from "../../core/reconcile/wanted.ts";
-import type { ShownUnit, SurveyedUnit, UnitSurvey } from "./scripts.ts";
+import { dropInPath } from "../../../core/lease/drop-in.ts";
+import { unitFilePath } from "../../../core/lease/paths.ts";
+import { isRunning } from "../../../core/reconcile/plan.ts";
+import type { Wanted } from "../../../core/reconcile/wanted.ts";
+import type { ShownUnit, SurveyedUnit, UnitSurvey } from "../scripts.ts";
 
 /** A difference between a unit on a machine and what the cluster installed. */
 interface Drift {
