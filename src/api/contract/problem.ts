@@ -42,6 +42,7 @@ export const problemKinds = {
   "certificate-expired": "critical",
   "certificate-expiring": "warning",
   "data-unprotected": "warning",
+  "wal-archive-failing": "critical",
   "backup-failed": "warning",
   "backup-missing": "warning",
   "backup-late": "warning",

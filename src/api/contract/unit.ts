@@ -217,6 +217,10 @@ export const unitView = z.strictObject({
     .string()
     .nullable()
     .describe("the step that the unit is waiting for, such as `failover from m2: lease expires in 3.2 s`"),
+  isWalArchiveFailing: z
+    .boolean()
+    .optional()
+    .describe("for a backup unit: true if its PostgreSQL server has stopped archiving WAL"),
   slowSnapshots: z
     .strictObject({
       durationMs: z.number(),

@@ -203,6 +203,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
     pending: pendingFor(leader, name, outlooks),
     replication: replicationOf(leader, name),
     proxy: proxyOf(leader, name),
+    isWalArchiveFailing: leader.walArchives.isFailing(name) || undefined,
     slowSnapshots: cost && { ...cost, remedy: remedyFor(leader, name) },
     trial: record?.trial ? (true as const) : undefined,
     undone: record?.undone,

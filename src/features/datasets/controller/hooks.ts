@@ -32,6 +32,7 @@ import { accessFiles } from "../scripts/storage.ts";
 import { commitsSnapshots } from "../scripts/supplied-programs.ts";
 import { secureData } from "./moves.ts";
 import { followSnapshotCosts } from "./snapshot-costs.ts";
+import { followWalArchives } from "./wal-archives.ts";
 
 declare module "../../../core/leader/context.ts" {
   interface LeaderServices {
@@ -377,6 +378,7 @@ export const hooks: ControllerHooks = {
   controllers: [
     { rank: 200, watches: ["units"], create: followBackups },
     { rank: 215, name: "snapshotCosts", watches: ["units"], create: followSnapshotCosts },
+    { rank: 216, name: "walArchives", watches: ["units"], create: followWalArchives },
     { rank: 220, watches: ["units", "machines"], create: followStandbys },
     { rank: 250, watches: ["units"], create: createDataWatch },
     {

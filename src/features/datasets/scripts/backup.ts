@@ -118,6 +118,12 @@ const explanations: readonly Explanation[] = [
     hint: "move the subvolume or mount point elsewhere, or replace it with a plain directory",
   },
   {
+    code: "backup-archiver",
+    says: /postgresql-archiver:/,
+    message: "PostgreSQL's WAL archiver is failing",
+    hint: "the server's journal shows the error of archive_command; check the owner and the free space of the directory wal",
+  },
+  {
     code: "backup-changing",
     says: /backup-changing:/,
     message:

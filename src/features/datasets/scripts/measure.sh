@@ -4,6 +4,7 @@
 #   measure.sh runs UNIT                         prints the recent journal of a backup unit
 #   measure.sh room DIRECTORY                    prints the bytes that a full copy may take, or nothing if that is unknown
 #   measure.sh size DIRECTORY ROOM [OPTION...]   prints the bytes of the directory, or nothing if it fits or du is too slow
+#   measure.sh unarchived DIRECTORY              prints a WAL file that PostgreSQL fails to archive, or nothing
 set -euo pipefail
 shopt -s nullglob
 
@@ -16,6 +17,15 @@ case $1 in
     until [ -e "$path" ]; do path=$(dirname "$path"); done
     case $(findmnt -no FSTYPE,OPTIONS -T "$path") in zfs* | *compress*) exit ;; esac
     df -B1 --output=avail -- "$path" | tail -n 1
+    ;;
+  unarchived)
+    # pg_stat_archiver counts neither a command that hangs nor one that is not found. The status files show both.
+    data=$2/pgdata limit='30 seconds ago'
+    [[ -e $data/postmaster.pid && ! -e $data/standby.signal ]] || exit 0
+    grep -qsE -D skip "^[^#]*archive_mode[ =']+(on|always)" "$data/postmaster.opts" "$data"/*.conf || exit 0
+    first() { find "$data/pg_wal/archive_status" "$data/postmaster.opts" -ignore_readdir_race "$@" -print -quit; }
+    # An archiver that has just started, or is catching up, is not failing.
+    [ -n "$(first \( -name '*.done' -o -name '*.opts' \) -newerct "$limit")" ] || first -name '*.ready' ! -newermt "$limit"
     ;;
   size)
     used=$(df -B1 --output=used -- "$2" | tail -n 1)

@@ -6,7 +6,7 @@ import type { SnapshotCost } from "../decisions/snapshot-cost.ts";
 /** Returns the output of measure.sh. */
 export async function measureData(
   connection: Connection,
-  ...args: readonly ["runs" | "room" | "size", ...string[]]
+  ...args: readonly ["runs" | "room" | "size" | "unarchived", ...string[]]
 ): Promise<string> {
   const { stdout } = await runScript(connection, {
     shell: "bash",

@@ -25,6 +25,7 @@ pg_connect() {
   PGPORT=$(pg sed -n 4p pgdata/postmaster.pid)
   PGHOST=$(pg sed -n 5p pgdata/postmaster.pid)
   export PGPORT PGHOST
+  [ ! -d wal ] || pg test -w wal || fail postgresql-archiver "the user postgres cannot write to $PWD/wal"
 }
 
 # pg_control DATA_DIRECTORY FIELD
@@ -80,7 +81,23 @@ pg_switch() {
   pg_note_time
   last=$(pg psql -XAt -v ON_ERROR_STOP=1 -c 'SELECT txid_current()' -c 'SELECT pg_walfile_name(pg_switch_wal() - 1)')
   last=$(echo "$last" | tail -n 1)
-  until [ -e "wal/$last" ]; do sleep 0.1; done
+  pg_await_archiver "$last"
+}
+
+# pg_await_archiver SEGMENT. Earlier failures do not count, because their cause may have been repaired. The archiver makes three
+# attempts in a row. If it hangs or writes elsewhere, it reports no failure.
+pg_await_archiver() {
+  tenths=0 failed_before='' reached=''
+  until [ -e "wal/$1" ]; do
+    sleep 0.1
+    tenths=$((tenths + 1))
+    [ $((tenths % 10)) = 5 ] || continue
+    archiver=$(pg psql -XAtc "SELECT failed_count, least(coalesce(last_archived_wal, '0'), '$1') FROM pg_stat_archiver")
+    failed=$(echo "${archiver%%|*}" | grep -xE -m1 '[0-9]+')
+    [ "${archiver#*|}" = "$reached" ] || reached=${archiver#*|} failed_before=$failed tenths=5
+    [ $((failed - failed_before)) -lt 2 ] || fail postgresql-archiver "archive_command keeps failing, so $1 is not in $PWD/wal"
+    [ "$tenths" -lt 900 ] || fail postgresql-archiver "the archiver has made no progress for 90 s, and $1 is not in $PWD/wal"
+  done
 }
 
 pg_save_settings() {
