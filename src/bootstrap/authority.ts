@@ -202,7 +202,7 @@ export function advanceCaRotation(state: StateDirectory): void {
   }
 }
 
-function readIssued(state: StateDirectory, name: string): Issued | undefined {
+export function readIssued(state: StateDirectory, name: string): Issued | undefined {
   const [cert, key] = [state.read(`${name}.crt`), state.read(`${name}.key`)];
   return cert === undefined || key === undefined ? undefined : { cert, key };
 }
@@ -212,7 +212,7 @@ export function writeIssued(state: StateDirectory, name: string, { cert, key }: 
   state.write(`${name}.crt`, cert);
 }
 
-const certificatesIn = (pem: string): string[] =>
+export const certificatesIn = (pem: string): string[] =>
   pem.match(/-----BEGIN[\s\S]*?-----END CERTIFICATE-----/g) ?? [];
 
 /** The cluster's certificates, as the state directory keeps them. */

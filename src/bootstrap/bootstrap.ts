@@ -17,11 +17,20 @@ import { type Login, withLogins } from "./login.ts";
 import { memberFiles } from "./member-files.ts";
 import { assembleMembers } from "./membership.ts";
 import { checkConnections, expectNames } from "./network.ts";
-import { isForeign, localNode, planMachines, planQuorum, type Quorum, type SeenMember } from "./plan.ts";
+import {
+  foreignClusterHint,
+  isForeign,
+  localNode,
+  planMachines,
+  planQuorum,
+  type Quorum,
+  type SeenMember,
+} from "./plan.ts";
 import { installPackages, prepareMachines, preparePools, retireSshKeys } from "./prepare.ts";
 import { askReady, reportLostProtection } from "./protection.ts";
 import { recoverState } from "./recovery.ts";
 import { findRelease } from "./release.ts";
+import { expectCurrentAuthority, renewExpired } from "./renewal.ts";
 import { problemOfError, type Run, withoutFailed } from "./run.ts";
 import { inspectMachines, isBlank, type Site } from "./survey.ts";
 import { clockPpmOf, judgeClocks, judgeCount, judgeNames, type MachineProblem } from "./verdict.ts";
@@ -73,8 +82,9 @@ async function bringUp(
   try {
     const ours = sites.filter((site) => !refuseForeign(run, site) && !refuseRenamed(run, site));
     const blank = new Set(names(ours.filter(({ survey }) => isBlank(survey)).map(({ machine }) => machine)));
+    await expectCurrentAuthority(run, ours);
     const credentials = await ensureCredentials(run.state, run.file, { ...run, blank }, new Date());
-    const own = await refuseRemoved(run, ours, credentials);
+    const own = await refuseRemoved(run, await renewExpired(run, ours, credentials), credentials);
     const members = own.filter(({ machine }) => machine.isMember);
     const absent = listedMembers(run).filter((machine) => !sites.some((site) => site.machine === machine));
     warnOfMembers(run, members);
@@ -145,7 +155,7 @@ function refuseForeign({ report, state }: Run, site: Site): boolean {
   if (!site.machine.isMember || !isForeign(seen(site), state.cluster)) return false;
   report.fail(site.machine.name, {
     message: `the machine is a member of another cluster (${site.survey.identity?.cluster})`,
-    hint: "pass that cluster's --state-dir, or --recover if the directory is lost; if that cluster no longer exists, stop flotillad on the machine and remove /var/lib/flotilla",
+    hint: foreignClusterHint,
   });
   return true;
 }

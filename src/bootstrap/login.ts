@@ -26,6 +26,7 @@ import type { Clock } from "../util/clock.ts";
 import { FlotillaError } from "../util/error.ts";
 import { defaultKeyFiles, defaultKeyPaths } from "../util/ssh-keys.ts";
 import { readPem } from "../util/text-file.ts";
+import { clientOf, readIssued } from "./authority.ts";
 import { type ListedMachine, operatorAddress } from "./cluster-file.ts";
 import { forEachMachine, type Run } from "./run.ts";
 
@@ -286,7 +287,7 @@ export async function withLogins<Result>(
     const listed = run.file.machines.map((machine) => ({ machine }));
     const logins = await forEachMachine(run, listed, async ({ machine }) => {
       const expected = await expectedHostKey(run, machine);
-      const login = await logIn(run, { ...machine, address: operatorAddress(machine), hostKey: expected });
+      const login = await logInExpecting(run, machine, expected);
       opened.push(login.connection);
       return { ...login, machine, isExpected: expected !== undefined };
     });
@@ -297,6 +298,38 @@ export async function withLogins<Result>(
     // An open connection would keep the process from exiting.
     for (const { life } of opened) life.end(new FlotillaError("closed", "bootstrap finished"));
   }
+}
+
+/** A changed host key is accepted if the cluster has pinned it, as after `machine add`, and cluster.toml names no other. */
+async function logInExpecting(
+  run: Run,
+  machine: ListedMachine,
+  hostKey: string | undefined,
+): Promise<Omit<Login, "machine">> {
+  const target = { ...machine, address: operatorAddress(machine) };
+  try {
+    return await logIn(run, { ...target, hostKey });
+  } catch (error) {
+    const isChanged = error instanceof FlotillaError && error.code === "host-key-changed";
+    const pinned = isChanged && machine.hostKey === undefined && (await clusterHostKey(run, machine));
+    if (!pinned || pinned === hostKey) throw error;
+    const login = await logIn(run, { ...target, hostKey: pinned });
+    run.report.changed(
+      machine.name,
+      `trust host key ${parseHostKey(pinned).fingerprint}, which the cluster has accepted`,
+    );
+    return login;
+  }
+}
+
+/** Undefined if the cluster cannot be asked. The changed key is then the error to report. */
+async function clusterHostKey(run: Run, { address, port }: ListedMachine): Promise<string | undefined> {
+  const [ca, operator] = [run.state.read("ca.crt"), readIssued(run.state, "operator")];
+  const [member, ...others] = run.file.machines.filter(({ isMember }) => isMember);
+  if (ca === undefined || !operator || !member) return undefined;
+  const client = clientOf(run, { operator: { ca, ...operator } }, member, others);
+  const answer = await client.machines().catch(() => undefined);
+  return answer?.machines.find((one) => one.address === address && one.port === port)?.hostKey;
 }
 
 /** Tries the operator's certificates, and then the keys one after another. Without a host key in `target`, any key is accepted. */

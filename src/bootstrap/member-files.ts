@@ -59,7 +59,6 @@ export function memberFiles(
     readonly node: string;
   },
 ): MachineFile[] {
-  const { ca, cert, key } = own.credentials;
   const config = {
     name: member.name,
     cluster: own.cluster,
@@ -88,12 +87,16 @@ export function memberFiles(
       // The URL and the headers of a webhook are credentials.
       ...(file.webhook ? { mode: 0o600 } : {}),
     },
-    { path: `${configuration}/ca.crt`, text: ca },
-    { path: memberCertificateFile, text: cert },
-    { path: `${configuration}/member.key`, text: key, mode: 0o600 },
+    ...credentialFiles(own.credentials),
     { path: unitFile, text: flotilladUnit(own.node) },
   ];
 }
+
+export const credentialFiles = ({ ca, cert, key }: Credentials): MachineFile[] => [
+  { path: `${configuration}/ca.crt`, text: ca },
+  { path: memberCertificateFile, text: cert },
+  { path: `${configuration}/member.key`, text: key, mode: 0o600 },
+];
 
 /** Each member answers only on its own address, because the machine's resolver often uses the others. */
 const dnsOf = ({ address }: ListedMachine, { port, ...settings }: NonNullable<ClusterFile["dns"]>) => ({

@@ -121,6 +121,9 @@ export type Quorum =
   | { readonly kind: "exists"; readonly members: readonly string[] }
   | { readonly kind: "refused"; readonly message: string; readonly hint: string };
 
+export const foreignClusterHint =
+  "to deploy from a second computer, skip bootstrap and use --tunnel MEMBER or a token (flotillactl token create); to change the cluster, pass a copy of its --state-dir; use --recover only if that directory is lost, because it invalidates every copy; if the cluster no longer exists, stop flotillad on its members and remove /var/lib/flotilla";
+
 /** Whether the member's data directory belongs to another cluster. */
 export const isForeign = ({ survey }: SeenMember, cluster: string): boolean =>
   survey.identity !== undefined && survey.identity.cluster !== cluster;
@@ -152,7 +155,7 @@ export function planQuorum(
   if (foreign.length > 0)
     return refuse(
       `cannot create the cluster: another cluster already uses ${list(foreign)}`,
-      "pass that cluster's --state-dir, or --recover if the directory is lost; if that cluster no longer exists, remove /var/lib/flotilla on its members",
+      foreignClusterHint,
     );
   const [first] = own;
   return first

@@ -2,7 +2,7 @@ import { X509Certificate } from "node:crypto";
 import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import ssh2 from "ssh2";
-import { expiryWarning } from "../api/client/expiry.ts";
+import { expiryWarning } from "../api/contract/expiry.ts";
 import { generateKeyPair } from "../core/machine/ssh/keys.ts";
 import type { Identity } from "../core/machine/ssh/ssh.ts";
 import type { Credentials } from "../core/raft/peer.ts";

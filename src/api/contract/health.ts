@@ -7,10 +7,12 @@ import {
 } from "../../core/unit/status.ts";
 import type { BackupView } from "../../features/datasets/routes/backup-view.ts";
 import { poolProblem } from "../../features/datasets/routes/pool.ts";
+import { walArchiveProblems } from "../../features/datasets/routes/wal-archives.ts";
 import { proxyProblems } from "../../features/proxy/routes/problems.ts";
 import { replicationProblems } from "../../features/replica-sets/decisions/problems.ts";
 import type { VolumeView } from "../../features/volumes/routes/contract.ts";
 import { callMachine } from "../../page/names.ts";
+import { certificateProblem } from "./expiry.ts";
 import type { MachineView } from "./machine.ts";
 import { type Problem, problem, problemKinds } from "./problem.ts";
 import type { Observed, Reason, UnitView } from "./unit.ts";
@@ -225,6 +227,8 @@ export function findProblems(cluster: ClusterView, nowMs: number = Date.now()): 
     ...machines.flatMap((machine) => loginProblem(machine, members) ?? []),
     ...machines.flatMap((machine) => poolProblem(machine) ?? []),
     ...replicationProblems(cluster.units),
+    ...walArchiveProblems(cluster.units),
+    ...members.flatMap((member) => certificateProblem(member, nowMs) ?? []),
     ...unitProblems(cluster),
     ...cluster.units.flatMap((unit) => moveNotice(unit) ?? []),
     ...cluster.units.flatMap((unit) => portProblem(unit) ?? []),

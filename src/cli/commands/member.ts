@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { expiryWarning } from "../../api/client/expiry.ts";
+import { expiryWarning } from "../../api/contract/expiry.ts";
 import type { MemberView } from "../../api/contract/member.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { addListing, type Listing } from "../output/listing.ts";

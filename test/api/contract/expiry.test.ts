@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { expiryWarning } from "../../../src/api/client/expiry.ts";
+import { expiryWarning } from "../../../src/api/contract/expiry.ts";
 
 const end = Date.parse("2030-06-30T12:00:00Z");
 const said = (at: string) => expiryWarning("the certificate of m1", end, Date.parse(at));
