@@ -2,7 +2,7 @@
 import { packRedis } from "../rig/podman.ts";
 import { floatingAddress } from "./clients.ts";
 import { engines } from "./engines.ts";
-import { COPY_INTERVAL_S, DB, dataDirectory, MAX_LOSS_S } from "./setup.ts";
+import { COPY_INTERVAL_S, dataDirectory, MAX_LOSS_S } from "./setup.ts";
 import type { Site } from "./site.ts";
 
 const IMAGE = "localhost/soak-redis";
@@ -17,7 +17,7 @@ export function writeProject({ rig, setup, operator }: Site, version: number) {
   operator.write(
     "units/compose.yaml",
     "name: db",
-    `x-flotilla: { interval: ${COPY_INTERVAL_S}s, max_data_loss: ${MAX_LOSS_S}s }`,
+    `x-flotilla: { interval: ${COPY_INTERVAL_S}s, max_data_loss: ${MAX_LOSS_S}s, address: ${floatingAddress(rig)}/24 }`,
     "services:",
     "  redis:",
     `    image: ${IMAGE}`,
@@ -29,14 +29,5 @@ export function writeProject({ rig, setup, operator }: Site, version: number) {
     `    volumes: [data:${dataDirectory(setup)}, /etc/machine-id:/etc/machine-id:ro]`,
     "volumes:",
     "  data:",
-  );
-  operator.write(
-    "units/db/db-address.service",
-    "[Unit]",
-    `Requires=${DB}`,
-    "[Service]",
-    "ExecStart=/bin/sleep infinity",
-    "[X-Flotilla]",
-    `Address=${floatingAddress(rig)}/24`,
   );
 }

@@ -8,6 +8,7 @@ import { servers } from "./steps/administrator/servers.ts";
 import { sessions } from "./steps/administrator/sessions.ts";
 import { settings } from "./steps/administrator/settings.ts";
 import { changes } from "./steps/changes.ts";
+import { containers } from "./steps/containers.ts";
 import { datasets } from "./steps/datasets.ts";
 import { blip, defects, outages, repairing } from "./steps/faults.ts";
 import { interruptions } from "./steps/interruptions.ts";
@@ -37,6 +38,7 @@ const operation = [
   blip,
   ...replication,
   ...datasets,
+  ...containers,
   ...logins,
   ...powerCuts,
 ];

@@ -1,7 +1,9 @@
 import { execFileSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
-import { cpSync, readFileSync, writeFileSync } from "node:fs";
+import { appendFileSync, cpSync, readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import { poolPackages } from "../../e2e/fixtures/pool.ts";
+import { openReader } from "../docs/reader.ts";
 import { areAllReady, openCluster } from "../rig/cluster.ts";
 import { buildContainerRoot, buildRepository } from "../rig/image.ts";
 import { installPackages } from "../rig/install.ts";
@@ -12,36 +14,34 @@ import { startAuthor } from "./blog-client.ts";
 import type { Outcome } from "./main.ts";
 import { headline, say, show, until } from "./telling.ts";
 
-// Story 008: WordPress and MariaDB from one Compose file, through a release, a move, power cuts and a restore.
+// Story 008: WordPress and MariaDB from one Compose file, with default settings and a sidecar that keeps crashing, through a
+// release, a slow migration, a firewall reload, a move, power cuts and a restore.
 
 const PROJECT = "blog.service";
-const DATA_DIRECTORY = "/var/lib/flotilla-compose";
-/** As in compose.yaml. */
-const MAX_LOSS_S = 60;
+/** The default: five intervals. */
+const MAX_LOSS_S = 300;
 /** Each step begins with posts that no snapshot has yet. */
 const POSTS_BETWEEN_STEPS = 10;
 const RECOVERY_MS = 240_000;
 
-function prepareDirectory(rig: Rig, directory: string, password: string): void {
+async function prepareDirectory(rig: Rig, directory: string, password: string): Promise<void> {
   cpSync(new URL("stack-008", import.meta.url), directory, { recursive: true });
   writeFileSync(`${directory}/.env`, `DB_PASSWORD=${randomUUID()}\nAPI_PASSWORD=${password}\n`);
-  const machines = rig.machines.map(
-    ({ name, address, hostKey }) =>
-      `  { name = "${name}", address = "${address}", member = true, host_key = "${hostKey}" },\n`,
-  );
-  writeFileSync(
-    `${directory}/cluster.toml`,
-    `name = "rig"\nssh.identity = "${rig.keyFile}"\npackages = ${JSON.stringify(podmanPackages)}\nmachine = [\n${machines.join("")}]\n`,
-  );
+  for (const machine of rig.machines) await machine.exec("apt-get", "update");
+  const init = `flotillactl --ssh-identity-file ${rig.keyFile} init 192.0.2.11 192.0.2.12 192.0.2.13 --yes`;
+  say(`$ ${init}`);
+  say(await (await openReader(rig)).run({ at: "init", text: `cd ${directory}; ${init}` }));
+  // The rig's client expects this name.
+  const file = `${directory}/cluster.toml`;
+  writeFileSync(file, readFileSync(file, "utf8").replace(/^name = .*/m, 'name = "rig"'));
 }
 
 export async function play(): Promise<Outcome> {
   headline("Three machines with nothing but systemd and sshd, and a base image from Debian's packages");
   await installPackages(say, [hostPodman]);
   const root = await buildContainerRoot(say, ["wordpress", "mariadb-server"]);
-  const rig = await openBareRig(await buildRepository("trixie", podmanPackages), (options) =>
-    openContainerRig(options, ["/var/lib/containers", DATA_DIRECTORY]),
-  );
+  const repository = await buildRepository("trixie", [...podmanPackages, ...poolPackages]);
+  const rig = await openBareRig(repository, openContainerRig);
   useOwnPodmanStorage(rig);
   execFileSync("bash", [
     "-o",
@@ -53,11 +53,11 @@ export async function play(): Promise<Outcome> {
   const directory = `${rig.directory}/operator`;
   // WordPress drops all but letters and digits from an application password.
   const password = randomUUID().replaceAll("-", "");
-  prepareDirectory(rig, directory, password);
   const cluster = openCluster(rig, 600_000);
   const run = (...args: string[]) => show(cluster, directory, ...args);
 
-  headline("Two commands");
+  headline("Three commands");
+  await prepareDirectory(rig, directory, password);
   say(readFileSync(`${directory}/compose.yaml`, "utf8"));
   await run("bootstrap", `${directory}/cluster.toml`, "--yes");
   await run("apply", directory);
@@ -89,16 +89,28 @@ export async function play(): Promise<Outcome> {
     return { lost, pauseS, lossS: Math.max(0, beganMs - (lost[0]?.acknowledgedMs ?? beganMs)) / 1000 };
   };
 
-  const release = await measure("A release of WordPress", async () => {
-    const startOfDatabase = async () =>
-      (await cluster.home(PROJECT)).exec("podman", "inspect", "--format={{.State.StartedAt}}", "blog-db");
-    const before = await startOfDatabase();
-    writeFileSync(`${directory}/wordpress/release.txt`, "2\n");
-    await run("apply", directory);
-    if ((await startOfDatabase()) !== before) throw new Error("the release restarted the database");
+  const startOfDatabase = async () =>
+    (await cluster.home(PROJECT)).exec("podman", "inspect", "--format={{.State.StartedAt}}", "blog-db");
+  const firstStart = await startOfDatabase();
+  const publish = (version: number) => {
+    writeFileSync(`${directory}/wordpress/release.txt`, `${version}\n`);
+    return run("apply", directory);
+  };
+  const release = await measure("A release of WordPress", () => publish(2));
+  const migration = await measure("A release that migrates for two minutes", () => publish(3));
+  const reload = await measure("A reload of the firewall", async () =>
+    (await cluster.home(PROJECT)).exec("systemctl", "restart", "nftables"),
+  );
+  const sidecar = await measure("A new sidecar, which keeps crashing", async () => {
+    appendFileSync(`${directory}/.env`, "COMPOSE_PROFILES=monitoring\n");
+    // The exit status depends on whether the sidecar has crashed by then.
+    const { stdout, stderr } = await cluster.ctl(["apply", directory]);
+    say(stdout + stderr);
+    if (!(await cluster.unit("blog-exporter.service"))) throw new Error("the sidecar was not submitted");
   });
+  if ((await startOfDatabase()) !== firstStart) throw new Error("the database was restarted");
   const move = await measure("A move", () => run("move", PROJECT));
-  const planned = [release, move];
+  const planned = [release, migration, reload, sidecar, move];
   const cuts: (typeof move)[] = [];
   for (let left = [...rig.machines]; left.length > 0; ) {
     const home = await cluster.home(PROJECT);
@@ -107,11 +119,13 @@ export async function play(): Promise<Outcome> {
     if (victim.name !== home.name)
       planned.push(await measure(`A move to ${victim.name}`, () => run("move", PROJECT, victim.name)));
     cuts.push(await measure(`The power of ${victim.name} is cut`, () => victim.vanish()));
+    const started = await startOfDatabase();
     await victim.boot();
     await until(`${victim.name} is back`, () => areAllReady(cluster), RECOVERY_MS);
+    await untilProtected();
+    if ((await startOfDatabase()) !== started) throw new Error("the database moved on after its failover");
   }
 
-  await untilProtected();
   const savedMs = Date.now();
   await run("backup", "run", PROJECT);
   const snapshot = JSON.parse(await cluster.expect("backup", "list", PROJECT, "--json")).snapshots.at(-1).id;
@@ -120,7 +134,7 @@ export async function play(): Promise<Outcome> {
     run("backup", "restore", PROJECT, "--snapshot", snapshot, "--yes"),
   );
   if (restore.lost.length === 0) throw new Error("the restore did not return to the snapshot");
-  if ((await author.release()) !== "2") throw new Error("the first release runs again");
+  if ((await author.release()) !== "3") throw new Error("an earlier release runs again");
   await author.stop();
   await run("list-units");
   await rig.down();
@@ -132,6 +146,7 @@ export async function play(): Promise<Outcome> {
   const list = (all: readonly number[]) => all.map((seconds) => seconds.toFixed(1)).join(",");
   const figures = [
     `posts=${author.count()} release=${list([release.pauseS])} move=${list([move.pauseS])}`,
+    `migration=${list([migration.pauseS])} firewall=${list([reload.pauseS])}`,
     `power_cuts=${list(cuts.map(({ pauseS }) => pauseS))} data_loss=${list(cuts.map(({ lossS }) => lossS))}`,
     `max_data_loss=${MAX_LOSS_S} lost_in_planned=${lost.length} inconsistent=${inconsistent}`,
   ];

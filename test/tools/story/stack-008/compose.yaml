@@ -1,9 +1,5 @@
 name: blog
 
-x-flotilla:
-  interval: 15s
-  max_data_loss: 60s
-
 services:
   db:
     build: db
@@ -15,7 +11,6 @@ services:
     healthcheck:
       test: [CMD, mariadb-admin, ping]
       interval: 2s
-      start_period: 1m
 
   wordpress:
     build: wordpress
@@ -30,6 +25,16 @@ services:
     depends_on:
       db:
         condition: service_healthy
+    healthcheck:
+      test: [CMD, php, -r, "exit(fsockopen('localhost', 80) ? 0 : 1);"]
+      interval: 10s
+
+  # A sidecar that never works.
+  exporter:
+    build: db
+    restart: unless-stopped
+    command: sh -c 'sleep 5; exit 1'
+    profiles: [monitoring]
 
 volumes:
   db:
