@@ -4,8 +4,8 @@
 
 copy_from_pool() {
   case $(LC_ALL=C.UTF-8 findmnt -nlo FSROOT -M "$PG_DIRECTORY" | tail -n 1) in
-    # The unit has its own mount namespace. Removing the mount point detaches the mount in all others.
-    /"${FLOTILLA_UNIT%@*}".service*"$PG_DIRECTORY"*) umount --lazy "$PG_DIRECTORY" && rmdir "$PG_DIRECTORY" ;;
+    # The unit has its own mount namespace, which follows the machine's.
+    /"${FLOTILLA_UNIT%@*}".service*"$PG_DIRECTORY"*) nsenter --target 1 --mount umount --lazy "$PG_DIRECTORY" ;;
   esac
   pool_dataset=''
   [ -e "${0%/*}/pool-dataset" ] || return 0
