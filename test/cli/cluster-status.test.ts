@@ -49,4 +49,24 @@ test("what is well is a number, what is not has a line", () => {
   ]);
 });
 
+test("a member's certificate is a problem from 30 days before its expiry", () => {
+  const kindsWith = (days: number) => {
+    const certificateEnds = new Date(Date.now() + days * 86_400_000).toISOString();
+    return statusOf([{ ...member("m1", "leader", "up"), certificateEnds }], [], []).findings.map(
+      ({ kind }) => kind,
+    );
+  };
+  assert.equal([31, 29, -1].map(kindsWith), [[], ["certificate-expiring"], ["certificate-expired"]]);
+});
+
+test("a failing WAL archiver is one critical problem of its service", () => {
+  const job = { desired: "loaded", partOf: "db.service", isWalArchiveFailing: true } as const;
+  const jobs = ["backup", "archive"].map((name) => unit(`${name}.service`, "inactive", job));
+  const { findings } = statusOf([member("m1", "leader", "up")], [], jobs);
+  assert.equal(
+    findings.map(({ kind, severity, unit }) => [kind, severity, unit]),
+    [["wal-archive-failing", "critical", "db.service"]],
+  );
+});
+
 test.run();
