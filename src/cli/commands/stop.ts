@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import type { UnitView } from "../../api/contract/unit.ts";
-import { otherMembersOf } from "../../features/containers/commands/compose-project.ts";
+import { otherMembersOf, withoutSharedDatasets } from "../../features/containers/commands/compose-project.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
 import { parseUnitArgument } from "../arguments/unit-args.ts";
@@ -29,7 +29,8 @@ export async function runStopVerb(
   const { client } = session;
   const { desired, goal } = goals[verb];
   const named = await selectUnits(client, given);
-  const found = [...named, ...(await otherMembersOf(client, named))];
+  const members = [...named, ...(await otherMembersOf(client, named))];
+  const found = await withoutSharedDatasets(client, members, verb !== "stop");
   if (verb === "stop") refuseInactive(found, given);
   const units = found.filter((unit) => verb === "destroy" || isHigher(unit, verb));
   if (units.length === 0) return [];

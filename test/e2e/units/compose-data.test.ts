@@ -28,7 +28,7 @@ useOwnPodmanStorage(rig);
 const [, second, third] = rig.machines as [Machine, Machine, Machine];
 const cluster = await bootstrapWithPool(rig, "1G", "[lease]\nttl_ms = 15000\n");
 const { ctl, expect, home } = cluster;
-const { call } = commandsOn(cluster);
+const { call, start } = commandsOn(cluster);
 const shell = (machine: Machine, script: string): Promise<string> => machine.exec("sh", "-ec", script);
 const inside = async (project: string, script: string): Promise<string> =>
   (await runInProject(home, project, "app", script)).trim().replaceAll("\n", " ");
@@ -58,13 +58,11 @@ async function writeProject(name: string, volumes: readonly string[], more: stri
 
 async function importFrom(directory: string, { name }: Machine): Promise<string> {
   const { stdout, stderr } = await call(["data", "import", directory, "--from", name, "--yes"]);
-  console.log(`${stdout}${stderr}`);
   return `${stdout}${stderr}`;
 }
 
 async function apply(directory: string): Promise<string> {
   const { code, stderr } = await ctl(["apply", directory, "--timeout", "90"]);
-  console.log(stderr);
   assert.is(code, 0, stderr);
   return stderr;
 }
@@ -95,6 +93,12 @@ test("every kind of mount is imported from a stopped project of Docker Compose",
   assert.match((await ctl(["apply", shop])).stderr, /data import \S+ --from m3/);
   assert.match(await importFrom(shop, third), "Docker still runs shop-app-1");
   await shell(third, "cd /srv/shop; docker compose stop");
+  const { child, ended } = start(["data", "import", shop, "--from", "m3", "--yes"]);
+  const copies = (): Promise<string> => shell(third, "ls /var/lib/flotilla-compose 2>/dev/null || true");
+  await waitUntil(60_000, "the copy has begun", async () => (await copies()) !== "");
+  child.kill("SIGINT");
+  assert.match((await ended).stderr, "run the import again");
+  await waitUntil(30_000, "the partial copy is removed", async () => !(await copies()).includes("importing"));
   assert.match(await importFrom(shop, third), "Imported shop");
   assert.match(await importFrom(shop, third), "Kept the earlier copy");
   await apply(shop);
@@ -122,7 +126,12 @@ test("a path with contents holds its project until it is declared and imported",
   assert.is(await inside("films", "echo second >>/state.json; cat /films/f"), "film");
   await shell(second, "echo fresh >/var/lib/flotilla-compose/films/paths/opt/fresh/f");
   assert.is.not((await ctl(["move", "films"])).code, 0);
-  await writeProject("films", volumes, `x-flotilla: { paths: { ${paths}, /srv/films: replicated } }`);
+  await writeProject(
+    "films",
+    volumes,
+    `x-flotilla: { backup: /srv/nas/backup, paths: { ${paths}, /srv/films: replicated } }`,
+  );
+  writeFileSync(`${films}/restic.env`, "RESTIC_PASSWORD=secret\n");
   assert.match((await ctl(["apply", films])).stderr, /data import \S+ --from m2/);
   await expect("stop", "films");
   assert.match(await importFrom(films, second), "Imported films");
@@ -132,6 +141,15 @@ test("a path with contents holds its project until it is declared and imported",
   await expect("destroy", "films");
   for (const machine of rig.machines) await shell(machine, "mkdir -p /opt/fresh; echo stray >/opt/fresh/f");
   await apply(films);
+  assert.is(await inside("films", "cat /films/f /fresh/f /state.json"), "film fresh first second");
+});
+
+test("a project finds its paths in a backup when the cluster has lost its dataset", async () => {
+  await expect("backup", "run", "films");
+  await expect("destroy", "films");
+  await expect("data", "delete", "films", "--yes");
+  for (const machine of rig.machines) await shell(machine, "rm -rf /opt/fresh /srv/films");
+  await apply(`${rig.storage.directory}/films`);
   assert.is(await inside("films", "cat /films/f /fresh/f /state.json"), "film fresh first second");
   await expect("destroy", "films");
 });
@@ -145,10 +163,14 @@ test("projects that share a volume or a path move and fail over together", async
     ),
   );
   assert.is(await inside("viewer", "echo new >/new/f; echo own >/implied/f; cat /media/f"), "/external/f");
+  assert.match((await ctl(["destroy", "shop"])).stderr, "viewer uses the dataset");
+  await expect("stop", "shop");
+  assert.is(await inside("viewer", "cat /new/f"), "new");
+  await expect("start", "shop");
   await expect("move", "viewer");
   assert.is(await inside("shop", "cat /new/f"), "new");
   for (const name of ["shop", "viewer"]) await expect("backup", "run", name);
-  console.log((await ctl(["ready"])).stdout, await expect("data", "list"));
+  await expect("ready");
   await (await home("shop.service")).powerOff();
   const reads = (project: string, paths: string, expected: string): Promise<void> =>
     waitUntil(

@@ -1,5 +1,8 @@
 import type { Client } from "../../../api/client/client.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
+import { tell } from "../../../cli/output/terminal.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { otherUserOf, readDeployedStorage } from "../decisions/compose/deployed-storage.ts";
 import { projectOf } from "../options/compose.ts";
 
 /** Whether this is the unit that holds a Compose project together. */
@@ -19,4 +22,34 @@ export async function otherMembersOf(client: Client, units: readonly UnitView[])
       projects.includes(projectOf(unit)) &&
       !units.some(({ name }) => name === unit.name),
   );
+}
+
+/**
+ * Leaves out the unit of a project whose dataset another running project mounts, so that `stop` affects only its containers.
+ * @throws FlotillaError `dataset-in-use` if such a unit would leave its machine
+ */
+export async function withoutSharedDatasets(
+  client: Client,
+  units: readonly UnitView[],
+  isLeaving: boolean,
+): Promise<UnitView[]> {
+  if (!units.some(isProject)) return [...units];
+  const others = (await client.units({ text: true })).units.filter(
+    ({ name, isDestroyed, desired }) =>
+      !isDestroyed &&
+      (isLeaving ? desired !== "inactive" : desired === "launched") &&
+      !units.some((unit) => unit.name === name),
+  );
+  const deployed = readDeployedStorage(new Map(others.map(({ name, text = "" }) => [name, text])));
+  return units.filter((unit) => {
+    const user = isProject(unit) && otherUserOf(deployed, projectOf(unit) ?? "");
+    if (!user) return true;
+    const message = `the project ${user} uses the dataset of ${unit.name}`;
+    if (isLeaving)
+      throw new FlotillaError("dataset-in-use", message, {
+        hint: `nothing was changed; name ${user} too, or only stop the project`,
+      });
+    tell(`Note: ${message}, so only the containers stop`);
+    return false;
+  });
 }

@@ -3,6 +3,7 @@ import { dataDirectoryOf } from "../../options/compose.ts";
 import { serviceOf } from "../../options.ts";
 import { type Container, convertService, replicasOf } from "./container.ts";
 import { readDependencies } from "./dependencies.ts";
+import { otherUserOf, readDeployedStorage } from "./deployed-storage.ts";
 import { createFindings, type Finding } from "./findings.ts";
 import { type Build, buildOf, keepsImage } from "./images.ts";
 import { type Layout, planLayout } from "./layout.ts";
@@ -174,7 +175,8 @@ function convertGroup(
 ): OutputFile[] {
   const extension = project.root.get("x-flotilla").check("x-flotilla");
   const unit = new UnitWriter(project.name, project.name);
-  const hasData = containers.some(({ data }) => data);
+  const isShared = otherUserOf(readDeployedStorage(project.files.deployed), project.name) !== undefined;
+  const hasData = isShared || containers.some(({ data }) => data);
   unit.identify();
   unit.add("Service", "Type", "oneshot");
   unit.add("Service", "RemainAfterExit", "yes");

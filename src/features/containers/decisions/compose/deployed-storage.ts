@@ -32,6 +32,12 @@ export function readDeployedStorage(deployed: ReadonlyMap<string, string> = new 
   });
 }
 
+/** Another project that mounts a part of the dataset of `owner`. */
+export const otherUserOf = (deployed: readonly DeployedStorage[], owner: string): string | undefined =>
+  deployed.find(
+    ({ project, locations }) => project !== owner && locations.some((one) => one.project === owner),
+  )?.project;
+
 /** The directories that the cluster's mount units provide. */
 export const mountPointsIn = (deployed: ReadonlyMap<string, string> = new Map()): string[] =>
   [...deployed].flatMap(([unit, text]) => (unit.endsWith(".mount") ? valuesOf(text, "Where") : []));

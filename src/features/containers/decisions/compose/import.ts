@@ -113,7 +113,7 @@ export function planImport(
     );
   const writer = deployed.find(
     ({ unit, project, binds }) =>
-      survey.launched.includes(unit) && (project === name || binds.some(({ path }) => isCopied(path))),
+      survey.launched.includes(unit) && binds.some(({ path }) => project === name || isCopied(path)),
   );
   if (writer) throw importError(`${writer.unit} is not stopped`, `run flotillactl stop ${writer.project}`);
   return { copies, warnings: [...warnings] };

@@ -245,7 +245,7 @@ class Planner {
     const volume = root.get("volumes").get(first.source);
     if (holder)
       volume[isExternal(volume) ? "miss" : "warn"](
-        `would start empty, but Docker has the volume ${source} on ${call(holder)}; first run ${this.#importCommand(holder)}`,
+        `would start empty, but Docker has the volume ${source} on ${call(holder)}; first run ${this.#importCommand(holder)}, or remove that volume if a backup has newer files`,
       );
     else if (own && similar[0] !== undefined)
       volume.warn(

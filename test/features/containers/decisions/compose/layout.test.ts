@@ -146,6 +146,7 @@ test("a later project uses the volumes and paths of an earlier one", () => {
     "/var/lib/flotilla-compose/other/volumes/d:/own",
   ]);
   assert.ok(other.values("other-web.container", "Requires").includes("shop.service"));
+  assert.equal(apply("", "", surveyOf(), unitsOf(other)).values("shop.service", "Data"), [dataset]);
 });
 
 test("an import after docker compose down needs the directory, and never replaces live data", () => {
