@@ -104,7 +104,7 @@ export async function survey(
   }: ReadOptions & { readonly dryRun?: boolean } = {},
 ): Promise<Survey> {
   const { client } = session;
-  let { known, tree, compose } = await readDirectory(session, directory, allowPath);
+  let { known, tree, compose } = await readDirectory(session, directory, rerender, allowPath);
   const stated = tree.settings === undefined ? noSettings : await readSettingsIn(tree.settings, tree, known);
   const settings = compose?.withInstances(stated) ?? stated;
   const {
@@ -168,6 +168,7 @@ export async function survey(
 async function readDirectory(
   { client, signal }: Session,
   directory: string,
+  isRerendering: boolean,
   allowed: readonly string[] = [],
 ): Promise<Pick<Survey, "known" | "tree"> & { readonly compose?: ComposeTree }> {
   const listing = client.units({ text: true }).then(({ units }) => units.map(withText));
@@ -177,7 +178,7 @@ async function readDirectory(
     return { known, tree };
   }
   const [known, { readComposeTree }] = await Promise.all([listing, import("./compose.ts")]);
-  const compose = await readComposeTree(directory, found, known, allowed, { client, signal });
+  const compose = await readComposeTree(directory, found, known, allowed, { client, signal }, isRerendering);
   // A build may have taken minutes.
   return { known: (await client.units({ text: true })).units.map(withText), tree: compose.tree, compose };
 }

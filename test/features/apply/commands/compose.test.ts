@@ -3,6 +3,7 @@ import { chmodSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
 import { readReleases } from "../../../../src/compat/released-templates.ts";
+import { convertIn } from "../../../../src/features/containers/commands/compose-files.ts";
 import { withoutMembership } from "../../../../src/features/containers/options/compose.ts";
 import { composeScript } from "../../../../src/features/containers/scripts/compose.ts";
 import { workspaceSuite } from "../../../cli/workspace.ts";
@@ -198,18 +199,21 @@ test("a container keeps the script of an earlier release until it changes", asyn
   assert.is(scriptOf("web"), composeScript());
 });
 
-test("a project renders as under 0.6.0, apart from its script and the fields that name it", async ({
-  run,
-  place,
-}) => {
+/** The files of a project whose units release 0.6.0 has deployed, without its script and the fields that name it. */
+function earlierFiles(directory: string): [name: string, text: string][] {
+  const deployed = new Map(convertIn(directory, "compose.yaml").units.map((name) => [name, "[Unit]\n"]));
+  return convertIn(directory, "compose.yaml", undefined, { deployed })
+    .files.filter(({ name }) => name !== "shop.prepare.sh")
+    .map(({ name, text }) => [name, withoutMembership(text)]);
+}
+
+test("a project that 0.6.0 deployed converts as it did then", ({ place }) => {
   const archive = fileURLToPath(new URL("../../../released/7967a7f-compose-render.tar.gz", import.meta.url));
   execFileSync("tar", ["-xpf", archive, "--strip-components=1", "-C", place(".")]);
-  await run(0, "render shop/compose.yaml -o now");
-  const read = (directory: string) =>
-    readdirSync(place(directory))
-      .filter((name) => name !== "shop.prepare.sh")
-      .map((name) => [name, withoutMembership(readFileSync(place(`${directory}/${name}`), "latin1"))]);
-  assert.equal(read("now"), read("rendered"));
+  const rendered = readdirSync(place("rendered"))
+    .filter((name) => !/\.(prepare\.sh|tar|toml)$/.test(name))
+    .map((name) => [name, readFileSync(place(`rendered/${name}`), "utf8")]);
+  assert.equal(earlierFiles(place("shop")).sort(), rendered.sort());
 });
 
 test("a project that 0.6.0 deployed is recognized, and does not restart", async ({
@@ -221,14 +225,12 @@ test("a project that 0.6.0 deployed is recognized, and does not restart", async 
   const jobs = (scale: number) =>
     write({ "shop/compose.yaml": project(`  job: { image: j, scale: ${scale} }\n`) });
   jobs(2);
-  await run(0, "render shop/compose.yaml -o now");
-  for (const name of readdirSync(place("now")))
-    write({ [`former/${name}`]: withoutMembership(readFileSync(place(`now/${name}`), "utf8")) });
+  await run(0, "render shop/compose.yaml -o former");
+  for (const [name, text] of earlierFiles(place("shop"))) write({ [`former/${name}`]: text });
   write({ "former/shop.prepare.sh": (await readReleases()).map(composeScript).find(Boolean) });
   await run(0, "apply former");
   const before = structuredClone(units);
-  for (const command of ["apply shop", "apply now", "submit now/shop.service now/shop-web.container"])
-    await run(0, command);
+  for (const command of ["apply shop", "apply former"]) await run(0, command);
   assert.equal(units, before);
   jobs(3);
   await run(0, "apply shop");

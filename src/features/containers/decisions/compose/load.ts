@@ -32,6 +32,8 @@ export interface ProjectFiles {
   readonly deployed?: ReadonlyMap<string, string> | undefined;
   /** What the machines have at the paths in `Conversion.questions`. */
   readonly survey?: StorageSurvey | undefined;
+  /** Units of earlier releases are to be converted like new ones. */
+  readonly isRerendering?: boolean | undefined;
   /** The path for messages. */
   label(path: string): string;
   /** Undefined if the path does not exist. */
