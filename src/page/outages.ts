@@ -3,6 +3,7 @@ import { servingStatusOn } from "../api/contract/health.ts";
 import type { EventView } from "../api/contract/member.ts";
 import type { UnitView } from "../api/contract/unit.ts";
 import { withoutId } from "./names.ts";
+import { isProjectSupport } from "./status.ts";
 
 /** A unit that had to leave a lost machine. */
 export interface AffectedUnit {
@@ -111,7 +112,9 @@ function followStart(arrival: Arrival, { kind, at }: EventView): boolean {
 
 /** An instance of a replica set waits for its machine; its primary unit stands for the set. Other derived units follow their service. */
 const failsOver = (unit: UnitView | undefined): boolean =>
-  !unit?.replication && (unit?.partOf === undefined || unit.name.startsWith("flotilla-primary@"));
+  !unit?.replication &&
+  !isProjectSupport(unit) &&
+  (unit?.partOf === undefined || unit.name.startsWith("flotilla-primary@"));
 
 /** When the unit became ready after its failover; undefined: it is not ready. */
 function readyMsOf(view: UnitView | undefined, arrival: Arrival, nowMs: number): number | undefined {

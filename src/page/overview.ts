@@ -3,6 +3,7 @@ import type { MachineView } from "../api/contract/machine.ts";
 import type { UnitView } from "../api/contract/unit.ts";
 import type { ViewContext } from "./actions.ts";
 import { formatAddress } from "./address.ts";
+import { moveCard, movesIn } from "./moves.ts";
 import { callMachine, compareNames, membersWords, plural, spanWords } from "./names.ts";
 import { type AffectedUnit, type Outage, outagesIn } from "./outages.ts";
 import {
@@ -16,6 +17,7 @@ import {
   time,
   unitLink,
 } from "./pieces.ts";
+import { projectsSection } from "./projects.ts";
 import type { Live } from "./requests.ts";
 import {
   type Condition,
@@ -24,6 +26,7 @@ import {
   conditionOfUnit,
   conditions,
   countConditions,
+  isProjectSupport,
   machineWord,
   type Notice,
   noticesIn,
@@ -152,6 +155,7 @@ export function verdictOf(context: ViewContext): { readonly condition: Condition
   const { cluster } = context.live;
   const notices = noticesOf(context);
   const [first] = notices;
+  if (movesIn(cluster.units)[0]?.isOutage) return { condition: "trouble", words: "Outage during a move" };
   if (!first) return { condition: "well", words: "Cluster is healthy" };
   const isLost = [...cluster.machines.values()].some(
     ({ status, isRebooting }) => status === "suspect" && !isRebooting,
@@ -168,6 +172,7 @@ export function overview(context: ViewContext): readonly (VNode | null)[] {
   const { cluster, events } = live;
   const notices = noticesOf(context);
   const outages = outagesIn(cluster, events, nowMs).filter((outage) => isRecent(outage, nowMs));
+  const moves = movesIn(cluster.units);
   const { condition, words } = verdictOf(context);
   return [
     h(
@@ -176,6 +181,10 @@ export function overview(context: ViewContext): readonly (VNode | null)[] {
       mark(condition),
       h("div", {}, h("h1", { tabindex: -1 }, words), h("p", {}, summary(context))),
     ),
+    ...moves.slice(0, OUTAGES).map((move) => moveCard(context, move)),
+    moves.length > OUTAGES
+      ? h("p", { key: "other moves" }, `${plural(moves.length - OUTAGES, "other move")} in progress`)
+      : null,
     ...outages.slice(0, OUTAGES).map((outage) => outageCard(context, outage)),
     otherOutages(context, outages.slice(OUTAGES)),
     ...(notices.length === 0
@@ -191,6 +200,7 @@ export function overview(context: ViewContext): readonly (VNode | null)[] {
             ),
           ),
         ]),
+    projectsSection(context),
     fleet(context),
     section(
       "Latest events",
@@ -257,8 +267,10 @@ function noticeLine({ nowMs }: ViewContext, { units, machine, affected, what, wh
 /** Every machine with its units, as a bar of their conditions. */
 function fleet({ live: { cluster } }: ViewContext): VNode {
   const byMachine = new Map<string, UnitView[]>();
-  for (const unit of usersUnits(cluster.units.values()))
-    if (unit.machine) byMachine.set(unit.machine.id, [...(byMachine.get(unit.machine.id) ?? []), unit]);
+  for (const unit of usersUnits(cluster.units.values())) {
+    const machine = unit.machine ?? unit.movingTo;
+    if (machine) byMachine.set(machine.id, [...(byMachine.get(machine.id) ?? []), unit]);
+  }
   const machines = sortMachines(cluster.machines.values());
   return section(
     "Machines",
@@ -310,6 +322,7 @@ function tile(machine: MachineView, units: readonly UnitView[]): VNode {
 function services(units: readonly UnitView[]): VNode {
   const launched = units
     .filter(({ type, desired }) => type === "service" && desired === "launched")
+    .filter((unit) => !isProjectSupport(unit))
     .map((unit) => ({ unit, condition: conditionOfUnit(unit) }))
     .sort(
       (a, b) =>

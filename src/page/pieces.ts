@@ -32,8 +32,8 @@ export const mark = (condition: Condition): VNode =>
 export const state = (condition: Condition, words: string): VNode =>
   h("span", { class: `state ${condition}` }, mark(condition), words);
 
-export const unitLink = (name: string): VNode =>
-  h("a", { class: "name", href: formatAddress("unit", name) }, name);
+export const unitLink = (name: string, label: string = name): VNode =>
+  h("a", { class: "name", href: formatAddress("unit", name) }, label);
 
 export const machineLink = (machine: MachineRef): VNode =>
   h("a", { class: "name", href: formatAddress("machine", machine.id) }, callMachine(machine));

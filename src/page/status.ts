@@ -81,6 +81,10 @@ const textOf = (unit: UnitView): string =>
 export const usersUnits = (units: Iterable<UnitView>): readonly UnitView[] =>
   [...units].filter(({ partOf }) => partOf === undefined);
 
+/** A project's own unit, networks and volumes. The overview names only its services. */
+export const isProjectSupport = (unit: UnitView | undefined): boolean =>
+  unit?.compose !== undefined && unit.compose.service === undefined;
+
 /** The units that the cluster derives for a unit. The instances of a replica set share those of their template. */
 export function derivedUnits(
   units: Iterable<UnitView>,

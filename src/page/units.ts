@@ -1,6 +1,7 @@
 import type { VNode } from "preact";
 import { describeReason } from "../api/contract/health.ts";
 import type { HistoryAnswer, HistoryEntryView, UnitView } from "../api/contract/unit.ts";
+import { inTermsOf } from "../features/containers/decisions/compose/hints.ts";
 import { may, unitActions, type ViewContext } from "./actions.ts";
 import { type Address, formatAddress } from "./address.ts";
 import { fetched, waitingWords } from "./dialog.ts";
@@ -218,7 +219,8 @@ export function unitView(context: ViewContext): readonly VNode[] {
 }
 
 /** What the unit is waiting for, and what prevents it from running. */
-function why({ pending, reasons, health, undone }: UnitView): VNode | null {
+function why(unit: UnitView): VNode | null {
+  const { pending, reasons, health, undone } = unit;
   const lines = [
     ...(pending === null ? [] : [`Pending: ${pending}`]),
     ...(health?.status === "unhealthy" && health.reason ? [`Unhealthy: ${health.reason}`] : []),
@@ -231,7 +233,7 @@ function why({ pending, reasons, health, undone }: UnitView): VNode | null {
     : h(
         "ul",
         { class: "why", key: "why" },
-        lines.map((line) => h("li", { key: line }, line)),
+        lines.map((line) => h("li", { key: line }, inTermsOf(unit, line))),
       );
 }
 

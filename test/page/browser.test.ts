@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { holdStop } from "../core/leader/link.ts";
 import { missing, skipFileIf } from "../needs.ts";
 import { type Browser, openBrowser } from "./browser.ts";
 import { type ShownCluster, showCluster } from "./shown-cluster.ts";
@@ -57,6 +58,46 @@ test("it shows an outage from its first moment to its end", async () => {
   assert.ok(await browser.run(shows("redis.service → w")));
   back();
   await browser.until(shows(`${from} is reachable again`), 20_000);
+});
+
+test("it shows a project with its copy, and its outage during a move", async () => {
+  const backup = "flotilla-backup@shop.service";
+  for (const { link, become } of Object.values(cluster.machines)) {
+    const { start } = link;
+    link.authorizeReplication = async () => {};
+    link.start = async (unit) => {
+      if (unit !== backup) return start(unit);
+      become(unit, "inactive", { startedAtMs: cluster.clock.wall(), isGood: true });
+      return "done";
+    };
+  }
+  const part = `${service}[Unit]\nX-ComposeProject=shop\n`;
+  const container = (name: string) =>
+    `${part}X-ComposeService=${name}\nRequires=shop.service\n[X-Flotilla]\n`;
+  await cluster.start({
+    "shop.service": `${part}[X-Flotilla]\nData=/var/lib/shop\nDataStandby=btrfs\n`,
+    "shop-db.service": container("db"),
+    "shop-web.service": `${container("web")}Port=http:8080\nRoute=shop.example.org\n`,
+  });
+  const project = `document.querySelector(".project")?.innerText.replace(/\\s+/g, " ")`;
+  await browser.until(`${project}?.includes(" ago")`, 60_000);
+  const from = cluster.home("shop.service") ?? "";
+  const to = cluster.replica.state.newestData.get("shop.service")?.copy?.machine ?? "";
+  const place = (id: string) =>
+    `https://shop.example.org http://192.0.2.${id.slice(1)}:8080 Machine ${id} Standby`;
+  assert.match(
+    await browser.run(project),
+    new RegExp(`^shop Services db \\w+ web \\w+ Address ${place(from)} ${to} Latest copy .+ ago$`),
+  );
+
+  const release = holdStop(cluster.machines[from], "shop.service");
+  const moved = cluster.requests.move("shop.service", to, "move");
+  await browser.until(`${h1} === "Outage during a move"`, 30_000);
+  await browser.until(`${shows(`Project shop is moving to ${to}`)} && ${shows("down for")}`);
+  release();
+  await moved;
+  await browser.until(`!${shows("Project shop is moving")} && ${project}.includes("${place(to)}")`, 60_000);
+  assert.is.not(await browser.run(h1), "Outage during a move");
 });
 
 test("who may only read sees no way to change anything, and who may more is asked first", async () => {

@@ -5,6 +5,7 @@ import {
   type UnitStatus,
   unitStatus,
 } from "../../core/unit/status.ts";
+import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";
 import type { BackupView } from "../../features/datasets/routes/backup-view.ts";
 import { poolProblem } from "../../features/datasets/routes/pool.ts";
 import { walArchiveProblems } from "../../features/datasets/routes/wal-archives.ts";
@@ -220,6 +221,9 @@ export const noQuorum: Problem = problem("no-quorum", "The cluster has no leader
 export function findProblems(cluster: ClusterView, nowMs: number = Date.now()): Problem[] {
   const order = Object.keys(problemKinds);
   const { leader, members, machines, volumes } = cluster;
+  const ofProjects = new Map(cluster.units.filter(({ compose }) => compose).map((unit) => [unit.name, unit]));
+  const inUsersTerms = (found: Problem): Problem =>
+    found.detail ? { ...found, detail: inTermsOf(ofProjects.get(found.unit ?? ""), found.detail) } : found;
   return [
     ...(leader === null ? [noQuorum] : members.flatMap((member) => [...memberProblems(member, machines)])),
     ...maintenanceProblems(machines),
@@ -234,7 +238,9 @@ export function findProblems(cluster: ClusterView, nowMs: number = Date.now()): 
     ...cluster.units.flatMap((unit) => portProblem(unit) ?? []),
     ...cluster.units.flatMap((unit) => [...proxyProblems(unit, nowMs)]),
     ...volumes.flatMap((volume) => volumeProblem(volume) ?? []),
-  ].sort((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind));
+  ]
+    .map(inUsersTerms)
+    .sort((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind));
 }
 
 export function countReplicas(units: Iterable<UnitView>): ReadonlyMap<string, ReplicaSet> {
@@ -387,10 +393,9 @@ function* unitProblems({ units, machines }: ClusterView): Generator<Problem> {
   }
 }
 
-function moveNotice({ name, partOf, pending }: UnitView): Problem | undefined {
-  const [, target, detail] = /^move to (.+?): (.+)/.exec(pending ?? "") ?? [];
-  if (target === undefined || partOf !== undefined) return undefined;
-  return problem("unit-moving", `is moving to ${target}`, { unit: name, detail });
+function moveNotice({ name, partOf, move }: UnitView): Problem | undefined {
+  if (!move || partOf !== undefined) return undefined;
+  return problem("unit-moving", `is moving to ${callMachine(move.to)}`, { unit: name, detail: move.step });
 }
 
 /** Of two units that collide, the first in alphabetical order has the problem. */

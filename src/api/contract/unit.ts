@@ -204,6 +204,16 @@ export const unitView = z.strictObject({
   movingTo: machineRef
     .nullable()
     .describe("the target of a planned move, until the unit has started successfully there"),
+  move: z
+    .strictObject({ to: machineRef, step: z.string() })
+    .optional()
+    .describe("the target and present step of a planned move, including its preparation"),
+  endpoints: z
+    .array(z.string())
+    .optional()
+    .describe(
+      "for a service of a Compose project: the URLs of its routes, and its published ports as HOST:PORT[/udp]",
+    ),
   observed: z.array(observed),
   reasons: z.array(reason),
   health: health.nullable(),

@@ -13,6 +13,7 @@ import { version } from "../../util/version.ts";
 import { idempotencyKey } from "../contract/common.ts";
 import type { Dialect } from "../hooks.ts";
 import { confirmed, type Leading } from "../routes/leading.ts";
+import { viewError } from "../views/error.ts";
 import { type Caller, callerOf, type Entrance, expectRole, forwardedRoleOf, type Rate } from "./caller.ts";
 import { dialectOf, explain, Refusal } from "./explain.ts";
 import { type Call, createRouter, type Found, json, Reply, type Route, sendReply } from "./route.ts";
@@ -160,16 +161,7 @@ export function createRequestHandler(
       expectRole(callerOf(request, entrance, front.tokens(), front.clock.wall()), route.role);
     if (!route.isOpen) openRequests.set(response, recheck);
     const given = { key: keyOf(route, request), method: route.method, url: request.url ?? "", body: raw };
-    const run = async (key: string): Promise<unknown> => {
-      let signal: AbortSignal | undefined;
-      return route.handle({
-        ...call,
-        key,
-        get signal() {
-          return (signal ??= goneSignal(response));
-        },
-      });
-    };
+    const run = (key: string): Promise<unknown> => handle(route, { ...call, key }, response);
     const change = (key: string): Promise<unknown> =>
       leading ? serveChange({ ...call, key }, goneSignal(response), () => run(key)) : run(key);
     const result = given.key === "" ? await run("") : await keys.use(given, front.changes().answers, change);
@@ -212,6 +204,24 @@ function serveChange(
     signal,
     () => feature?.aroundChange?.(call, work) ?? work(),
   );
+}
+
+async function handle(
+  route: Route,
+  call: Omit<Parameters<Route["handle"]>[0], "signal">,
+  response: ServerResponse,
+): Promise<unknown> {
+  let signal: AbortSignal | undefined;
+  try {
+    return await route.handle({
+      ...call,
+      get signal() {
+        return (signal ??= goneSignal(response));
+      },
+    });
+  } catch (error) {
+    throw route.isLocal ? error : viewError(call.leading.leader.view, error, call.path, call.body);
+  }
 }
 
 /** Returns a map for open requests, each with a check that throws once its caller has lost access. Such a request is ended. */

@@ -16,6 +16,7 @@ import { isWanted, missingPeer, movingTo, needsOf } from "../../core/schedule/wa
 import { matchGlob } from "../../core/unit/glob.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { isPart, ownedBy, type Unit } from "../../core/unit/unit.ts";
+import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";
 import { describeStage } from "../../features/datasets/controller/moves.ts";
 import { remedyFor } from "../../features/datasets/controller/snapshot-costs.ts";
 import { dataLossOf, isAcceptableLoss } from "../../features/datasets/decisions/data-loss.ts";
@@ -30,6 +31,7 @@ import { templateOfPrimaryUnit } from "../../features/replica-sets/options.ts";
 import { storageConstraint } from "../../features/volumes/decisions.ts";
 import type { Observed, Reason, UnitView } from "../contract/unit.ts";
 import { refer } from "../routes/leading.ts";
+import { endpointsOf } from "./endpoints.ts";
 
 type Traits = Pick<
   UnitView,
@@ -192,6 +194,8 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
   const agreed = agreedUnit(leader.view, name);
   const { isGlobal } = agreed;
   const outlooks = [leader.failures, leader.remedies].map((recovery) => recovery.outlook(name));
+  const move = moveOf(leader, name);
+  const pending = pendingFor(leader, name, outlooks, move);
   const cost = leader.snapshotCosts.ifHigh(name);
   // In Node 20 a spread with more keys after it took half the time of a listing (measured).
   return Object.assign(agreed, traitsOf(leader.view, name), {
@@ -200,7 +204,9 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
     observed: observe(leader, name, isGlobal, [...(home ? [home] : []), ...copies]),
     reasons: reasonsFor(leader, name, isGlobal, outlooks).map((reason) => nameReason(state, reason)),
     health: healthOf(leader, name),
-    pending: pendingFor(leader, name, outlooks),
+    pending: pending && inTermsOf(agreed, pending),
+    move,
+    endpoints: endpointsOf(leader.view, name),
     replication: replicationOf(leader, name),
     proxy: proxyOf(leader, name),
     isWalArchiveFailing: leader.walArchives.isFailing(name) || undefined,
@@ -297,7 +303,8 @@ export function healthOf(leader: Leader, name: string): UnitView["health"] {
   const failed = healthFailureOf(state, name);
   const isToRun = state.units.get(name)?.desired === "launched";
   const health = (isToRun ? crashLoopOf(state, name) : undefined) ?? checkOf(leader, name);
-  return health ? { ...health, since: failed ? new Date(failed.at).toISOString() : null } : null;
+  const reason = health?.reason ? inTermsOf(leader.view.catalog.get(name), health.reason) : null;
+  return health ? { ...health, reason, since: failed ? new Date(failed.at).toISOString() : null } : null;
 }
 
 /** Adds the names of the reason's own machine, and of the machines in its message. */
@@ -365,12 +372,16 @@ function dependentOf({ catalog, state }: Leader["view"], name: string): string |
 }
 
 /** What a unit's next change depends on. */
-function pendingFor(leader: Leader, name: string, outlooks: readonly Outlook[]): string | null {
+function pendingFor(
+  leader: Leader,
+  name: string,
+  outlooks: readonly Outlook[],
+  move: UnitView["move"],
+): string | null {
   const { view, placer, takeoverInMs, fencing, startOrder, controllers } = leader;
   const placement = view.state.placements.get(name);
-  const destination = movingTo(view, name);
-  if (destination !== undefined)
-    return `move to ${describeMachine(view.state, destination)}: ${describeStage(leader, name)}`;
+  const moving = move ? `move to ${describeMachine(view.state, move.to.id)}: ${move.step}` : null;
+  if (moving && movingTo(view, name) !== undefined) return moving;
   const inspection = placer.refusals(name).find(({ constraint }) => constraint === storageConstraint);
   if (inspection) return inspection.message;
   const home = placement && controllers.get(placement.machine);
@@ -394,15 +405,17 @@ function pendingFor(leader: Leader, name: string, outlooks: readonly Outlook[]):
   if (retry !== undefined) return retry;
   if (home.phase !== "ready") return `connection to ${where}`;
   const verification = view.state.units.get(name)?.trial ? "verification of the new revision" : null;
-  return pendingOfInstance(leader, name) ?? verification ?? pendingPreparation(leader, placement);
+  return pendingOfInstance(leader, name) ?? verification ?? moving;
 }
 
-/** Only active units show it, because clients take the result of any other unit for provisional while something is pending. */
-function pendingPreparation(
-  { view, plannedMoves, controllers }: Leader,
-  { unit, machine }: Placement,
-): string | null {
-  const [to, step] = [view.preparing.get(unit), plannedMoves.stepOf(unit)];
-  if (!to || !step || controllers.get(machine)?.units?.of(unit).active !== "active") return null;
-  return `move to ${describeMachine(view.state, to)}: ${step}`;
+function moveOf(leader: Leader, name: string): UnitView["move"] {
+  const { view, plannedMoves, controllers } = leader;
+  const destination = movingTo(view, name);
+  const target = view.state.machines.get(destination ?? view.preparing.get(name) ?? "");
+  if (!target) return undefined;
+  if (destination !== undefined) return { to: refer(target), step: describeStage(leader, name) };
+  // Only active units show a preparation, because clients take the result of any other for provisional while something is pending.
+  const isActive = controllers.get(view.homeOf(name) ?? "")?.units?.of(name).active === "active";
+  const step = plannedMoves.stepOf(name);
+  return isActive && step ? { to: refer(target), step } : undefined;
 }

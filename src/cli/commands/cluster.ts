@@ -144,10 +144,11 @@ export function statusOf(
 function asInLists({ kind, unit, machine }: Problem, { machines, units }: ClusterView): string | undefined {
   if (kind.startsWith("machine-"))
     return machineNotes(machines.filter(({ id }) => id === machine?.id))[0]?.replace("Warning: ", "");
-  const { reasons = [], observed = [] } = units.find(({ name }) => name === unit) ?? {};
+  const view = units.find(({ name }) => name === unit);
+  const { reasons = [], observed = [] } = view ?? {};
   if (kind === "unit-unplaced" && reasons[0]) {
     const data = dataReason(reasons);
-    return `${unit} waits: ${describeReason(reasons[0])}${data && data !== reasons[0] ? `; ${data.message}` : ""}`;
+    return `${unit} waits: ${describeReason(reasons[0], view)}${data && data !== reasons[0] ? `; ${data.message}` : ""}`;
   }
   const failedOn = observed.filter(({ active }) => active === "failed").map((on) => callMachine(on.machine));
   if ((kind !== "unit-failed" && kind !== "backup-failed") || failedOn.length === 0) return undefined;

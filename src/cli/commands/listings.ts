@@ -74,11 +74,12 @@ const noteFault = ({ name, knownFault }: UnitView): string[] =>
   knownFault ? [`Warning: ${name} is outdated: ${knownFault}. Run flotillactl backup upgrade ${name}`] : [];
 
 /** Why a unit that should run does not run anywhere: the first reason of those that `status` shows. */
-function noteWaiting({ name, desired, observed, reasons }: UnitView): string[] {
+function noteWaiting(unit: UnitView): string[] {
+  const { name, desired, observed, reasons } = unit;
   const [reason] = reasons;
   const isUp = observed.some(({ active }) => active === "active" || active === "activating");
   return desired === "launched" && !isUp && reason
-    ? [`Warning: ${name} waits: ${describeReason(reason)}`]
+    ? [`Warning: ${name} waits: ${describeReason(reason, unit)}`]
     : [];
 }
 

@@ -30,10 +30,10 @@ function printStatus(unit: UnitView, { outputs }: StatusAnswer): number {
   }
   if (outputs.length === 0) {
     tell(`Unit ${unit.name} does not appear to be loaded.`);
-    for (const reason of unit.reasons) tell(`  ${describeReason(reason)}`);
+    for (const reason of unit.reasons) tell(`  ${describeReason(reason, unit)}`);
     if (unit.pending !== null) tell(`  waiting: ${unit.pending}`);
   } else if (unit.observed.every(({ active }) => active !== "active"))
-    for (const reason of unit.reasons) tell(`  ${describeReason(reason)}`);
+    for (const reason of unit.reasons) tell(`  ${describeReason(reason, unit)}`);
   if (outputs.length > 0 && unit.health) print(describeHealth(unit.health));
   if (outputs.length === 0) return exitCodes.notActive;
   return outputs.find(({ exitCode }) => exitCode !== 0)?.exitCode ?? exitCodes.ok;

@@ -166,13 +166,16 @@ function describe({ name, unit, goal, verdict }: UnitFailure, timeoutMs: number)
 }
 
 function reasonLines(unit: UnitView | undefined): string {
-  return (unit?.reasons ?? []).map((reason) => `\n  ${inTermsOf(unit, describeReason(reason))}`).join("");
+  return (unit?.reasons ?? []).map((reason) => `\n  ${describeReason(reason, unit)}`).join("");
 }
 
 /** `f1ee1000...: Conflicts: app-hellodb@1.service runs there`; `w1 (f1ee1000...): ...` if the machine has a name. */
-export function describeReason({ machine, machineName, constraint, message }: Reason): string {
+export function describeReason(
+  { machine, machineName, constraint, message }: Reason,
+  unit: UnitView | undefined,
+): string {
   const where = machine === null ? "" : `${callMachine({ id: machine, address: "", name: machineName })}: `;
-  return `${where}${constraint}: ${message}`;
+  return inTermsOf(unit, `${where}${constraint}: ${message}`);
 }
 
 function hintFor(failures: readonly UnitFailure[]): string {

@@ -1,6 +1,7 @@
 import type { Client } from "../../api/client/client.ts";
 import type { SubmitAnswer, SubmitRequest, UnitView } from "../../api/contract/unit.ts";
 import { newerRenderingNote, readAsEarlier } from "../../compat/earlier-rendering.ts";
+import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";
 import { FlotillaError } from "../../util/error.ts";
 import type { UnitArgument } from "../arguments/unit-args.ts";
 import { tell } from "../output/terminal.ts";
@@ -142,12 +143,12 @@ export function warningsIn(
   { units }: Pick<SubmitAnswer, "units">,
   candidates: readonly Candidate[],
 ): Warning[] {
-  const sources = new Map(candidates.map(({ name, local }) => [name, local?.source]));
+  const locals = new Map(candidates.map(({ name, local }) => [name, local]));
   // A member of an older version sends no warnings.
   return units.flatMap(({ name, warnings }) =>
     (warnings ?? []).map(({ dropIn, line, message }) => ({
-      at: `${dropIn ?? sources.get(name) ?? name}:${line}`,
-      message,
+      at: `${dropIn ?? locals.get(name)?.source ?? name}:${line}`,
+      message: inTermsOf(locals.get(name)?.unit, message),
     })),
   );
 }

@@ -9,7 +9,7 @@ const isWildcard = (ip: string): boolean => ip === "0.0.0.0" || ip === "::";
 const isLoopback = (ip: string): boolean => ip.startsWith("127.") || ip === "::1";
 
 /** The virtual addresses of a unit's group. */
-export const virtualAddressesOf = ({ catalog }: Pick<View, "catalog">, unit: string): string[] =>
+const virtualAddressesOf = ({ catalog }: View, unit: string): string[] =>
   catalog.group(unit).flatMap((name) => catalog.get(name)?.flotilla.addresses.map(({ ip }) => ip) ?? []);
 
 const bindingOptions = [

@@ -23,7 +23,6 @@ import { parseUnitName } from "../../core/unit/name.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { isBelow, normalizePath } from "../../core/unit/values.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { inTermsOf } from "../containers/decisions/compose/hints.ts";
 import { instancesOf } from "../replica-sets/options.ts";
 import { noteBeforeDestroy } from "./controller/hooks.ts";
 import {
@@ -408,7 +407,7 @@ function warningsOfDelay(view: View, { name }: Unit): UnitWarning[] {
   const [delayMs, limitMs] = [failoverDelayMs(view, name), maxDataLossMs(view, name)];
   if (limitMs === 0 || delayMs < limitMs) return [];
   const message = `the failover delay of ${delayMs / 1000} s is not shorter than the data loss limit of ${limitMs / 1000} s, so a failover will wait for flotillactl data accept-loss; lower FailoverDelay= or raise MaxDataLoss=`;
-  return [{ line: 1, message: inTermsOf(view.catalog.get(name), message) }];
+  return [{ line: 1, message }];
 }
 
 declare module "../../core/leader/requests/submit.ts" {

@@ -10,7 +10,7 @@ import { openSession } from "../../cli/session.ts";
 import { journalTailOf } from "../../cli/units/failures.ts";
 import { matchesUnit, selectUnit } from "../../cli/units/selection.ts";
 import { formatTimeSpan } from "../../core/unit/values.ts";
-import { withComposeKeys } from "../containers/decisions/compose/hints.ts";
+import { inTermsOf, withComposeKeys } from "../containers/decisions/compose/hints.ts";
 import { formatBackup, formatVerified } from "../datasets/commands/backup-age.ts";
 import type { BackupView } from "../datasets/routes/backup-view.ts";
 import { templateOfPrimaryUnit } from "../replica-sets/options.ts";
@@ -326,12 +326,12 @@ function describeUnplaced(group: GroupLossView, isLeaderless: boolean): string[]
   return [`  no failover target: ${formatGroup(group)}`, ...(isLeaderless ? [] : indented(why, 2))];
 }
 
-const describeData = ({ data }: GroupLossView): string[] =>
-  data.map((loss) => {
+const describeData = (group: GroupLossView): string[] =>
+  group.data.map((loss) => {
     if (loss.kind === "state") {
       const { unit, directory, description = directory, isDisposable, remedy } = loss;
       const note = isDisposable ? "MaxDataLoss=infinity allows that" : remedy;
-      return `    ${unit} would start without ${description}, which is on the failed machine's disk${note ? `; ${note}` : ""}`;
+      return `    ${unit} would start without ${description}, which is on the failed machine's disk${note ? `; ${termsOf(group)(note)}` : ""}`;
     }
     if (loss.missingMs === null)
       return `    ${loss.unit} would start without its data: there is no backup yet`;
@@ -365,7 +365,7 @@ export function explain(answer: WhyAnswer, journal: readonly string[], nowMs: nu
     ...explainProblems(unit, journal),
     ...(unit.isTemplate || unit.isDestroyed
       ? []
-      : [...explainPlacement(answer), ...explainOtherMachines(answer)]),
+      : [...explainPlacement(answer), ...explainOtherMachines(answer).map((line) => inTermsOf(unit, line))]),
     ...(unit.failoverDelayMs
       ? [
           `Failover delay: ${unit.failoverDelayMs / 1000} s. It keeps running through interruptions up to that length.`,
@@ -455,7 +455,7 @@ function explainProblems(unit: UnitView, journal: readonly string[]): string[] {
   );
   return [
     ...(pending === null ? [] : [`Pending: ${pending}.`]),
-    ...foldReasons(own).map((line) => `  ${line}`),
+    ...foldReasons(own).map((line) => `  ${inTermsOf(unit, line)}`),
     ...(undone ? [`Its new revision was rolled back: ${undone.reason}`, suggest(`cat ${name}`)] : []),
     ...(health?.status === "unhealthy"
       ? [`It is unhealthy: ${health.reason ?? "the health check is failing"}`]
@@ -533,7 +533,8 @@ function explainOtherMachines({ unit, others, machineProblem }: WhyAnswer): stri
 function explainEvents({ unit, events }: WhyAnswer): string[] {
   if (events.length === 0) return [];
   const lines = events.map(
-    ({ at, message, text = message }) => `  ${new Date(at).toISOString().replace(/\.\d+/, "")} ${text}`,
+    ({ at, message, text = message }) =>
+      `  ${new Date(at).toISOString().replace(/\.\d+/, "")} ${inTermsOf(unit, text)}`,
   );
   return ["Recent events:", ...lines, suggest(`events --unit ${unit.name}`)];
 }

@@ -52,7 +52,7 @@ with_exclusive_lock() {
   case $output in
     *'repository is already locked'*) return 1 ;;
     # The snapshot is saved. Before 0.19, restic itself only warned of this.
-    *'failed to remove one or more snapshots'*) output='warning: old snapshots cannot be deleted; for an append-only repository, set DataKeep=all' ;;
+    *'failed to remove one or more snapshots'*) output='warning: old snapshots cannot be deleted, as in an append-only repository; in a unit file, DataKeep=all ends the attempts' ;;
     *) exit 1 ;;
   esac
 }

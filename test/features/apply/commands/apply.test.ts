@@ -6,7 +6,7 @@ import * as assert from "uvu/assert";
 import { createClient } from "../../../../src/api/client/client.ts";
 import { describePlan } from "../../../../src/features/apply/commands/describe.ts";
 import { execute } from "../../../../src/features/apply/commands/execute.ts";
-import { expandBraces } from "../../../../src/features/apply/commands/settings.ts";
+import { expandBraces, parseDirectorySettings } from "../../../../src/features/apply/commands/settings.ts";
 import { stagesOf } from "../../../../src/features/apply/commands/stages.ts";
 import { survey } from "../../../../src/features/apply/commands/survey.ts";
 import { systemClock } from "../../../../src/util/clock.ts";
@@ -294,6 +294,12 @@ test("new constraints move a unit, and the plan says why", async ({ m }) => {
   assert.match(await m.plan(), `moved    web.service: ${why}`);
   await m.apply();
   assert.is(m.home("web.service"), to);
+});
+
+test("nested braces in owns match nothing, as in 0.5.0, and draw a warning", () => {
+  const { owns, warnings } = parseDirectorySettings('owns = ["a@*", "{x,y{1,2}}.service"]', "flotilla.toml");
+  assert.equal(owns, ["a@*"]);
+  assert.match(warnings[0].message, "is ignored");
 });
 
 test("braces mean what they mean to a shell", () => {

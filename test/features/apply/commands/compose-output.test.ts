@@ -66,4 +66,40 @@ test("a slow start names healthcheck.start_period, and the former file clears th
   assert.equal(cluster.replica.state.placements, placements);
 });
 
+const unitOption = /\b[A-Z][a-z]\w+=|\[X-F/;
+
+test("a project without a machine is explained with the keys of its file", async ({ write, run }) => {
+  write(shop("", "x-flotilla: { metadata: [disk=none] }"));
+  await run(6, "apply shop --timeout 1");
+  const commands = {
+    "why shop-web": 0,
+    "status shop": 3,
+    "list-units": 0,
+    "cluster status": 0,
+    "ready --no-look": 1,
+  };
+  for (const [command, status] of Object.entries(commands)) {
+    const output = await run(status, command);
+    assert.match(output, "x-flotilla.metadata", output);
+    assert.not.match(output, unitOption, output);
+  }
+});
+
+test("the warnings and refusals of a project name no option of a unit file", async ({ write, run }) => {
+  const published = 'ports: ["8080:80"], x-flotilla: { routes: [shop.example.org] }';
+  write(shop(published, "x-flotilla: { address: 192.0.2.77/24 }"));
+  write({ "blog/compose.yaml": "services: { web: { image: web } }\nx-flotilla: { address: 192.0.2.77/24 }" });
+  const commands = {
+    "apply shop": 0,
+    "apply blog": 1,
+    "backup list shop": 1,
+    "backup run shop-db": 1,
+    "data import shop --yes": 1,
+  };
+  for (const [command, status] of Object.entries(commands)) {
+    const output = await run(status, command);
+    assert.not.match(output, unitOption, output);
+  }
+});
+
 test.run();

@@ -1,35 +1,91 @@
 import { FlotillaError } from "../../../../util/error.ts";
 import { type Described, projectOf } from "../../options/compose.ts";
 
-/** What a Compose project has in place of an option of a unit file. */
-const equivalents = [
-  ["HealthStartPeriod=", "healthcheck.start_period"],
-  ["MachineMetadata=", "x-flotilla.metadata"],
-  ["MachineID=", "x-flotilla.machine"],
-  ["FailoverDelay=", "x-flotilla.failover_delay"],
-  ["MaxDataLoss=", "x-flotilla.max_data_loss"],
-  ["DataInterval=", "x-flotilla.interval"],
-  ["DataBackup=", "x-flotilla.backup"],
-  ["Secret=auth.json", "auth.json beside the Compose file"],
-] as const;
+// Messages are written for unit files. These functions reword them for the user of a Compose file.
+
+/** The key of a Compose file for each option of a unit file. */
+const keys = new Map(
+  Object.entries({
+    Address: "x-flotilla.address",
+    Data: "volumes",
+    DataBackup: "x-flotilla.backup",
+    DataBackupInterval: "x-flotilla.backup_interval",
+    DataInterval: "x-flotilla.interval",
+    FailoverDelay: "x-flotilla.failover_delay",
+    HealthCheck: "healthcheck",
+    HealthStartPeriod: "healthcheck.start_period",
+    MachineID: "x-flotilla.machine",
+    MachineMetadata: "x-flotilla.metadata",
+    MaxDataLoss: "x-flotilla.max_data_loss",
+    MinHealthyTime: "deploy.update_config.monitor",
+    OnFailure: "restart",
+    OnUnhealthy: "healthcheck",
+    Port: "ports",
+    Route: "x-flotilla.routes",
+    TimeoutStopSec: "stop_grace_period",
+  }),
+);
+
+/** Advice that a change of key does not translate. A test checks that each pattern still matches a message. */
+export const phrases: readonly (readonly [RegExp, string])[] = [
+  [/Secret=auth\.json/g, "auth.json beside the Compose file"],
+  [
+    /add Data= with DataBackup=.*/g,
+    "name the project, not one of its services; it has snapshots if it has volumes, and x-flotilla.backup adds a repository",
+  ],
+  [/give it Data= and DataBackup=.*/g, "name a project that has volumes"],
+  [/; without Data=, run flotillactl load.*/g, ""],
+  [/; the template backup\.service takes.*/g, ""],
+  [/a single service with Data=/g, "a project with volumes"],
+  [
+    /restore into a service with the same DataKind=|give both the same DataHook=.*/g,
+    "restore a project only into another project",
+  ],
+  [/without Data=\S+,/g, "without volumes,"],
+  [/Port=\S.*?:PORT in \[X-Flotilla\]/g, "that port under ports"],
+  [
+    /only one unit can hold an address; .*/g,
+    "choose another x-flotilla.address, or share a proxy with x-flotilla.routes",
+  ],
+  [/in the secret file/g, "in restic.env"],
+  [/ in \[X-(Fleet|Flotilla)\]/g, ""],
+];
+
+/** The conversion sets these itself, so as the label of a reason they tell the user nothing. */
+const impliedLabel = /\b(Exclusive|MachineOf|MaxPerMachine)=:? /g;
 
 export const withComposeKeys = (text: string): string =>
-  equivalents.reduce(
-    (result, [option, key]) =>
-      result.replace(new RegExp(`\\b${option}(\\w?)`, "g"), (_, value) => (value ? `${key}: ${value}` : key)),
-    text,
-  );
+  phrases
+    .reduce((result, [pattern, advice]) => result.replace(pattern, advice), text)
+    .replace(impliedLabel, "")
+    .replace(/\b(\w+)=([\w/]?)/g, (whole, option: string, value: string) => {
+      const key = keys.get(option);
+      return key === undefined ? whole : `${key}${value && `: ${value}`}`;
+    });
+
+const isOfProject = (unit: Described | undefined): boolean =>
+  unit !== undefined && projectOf(unit) !== undefined;
 
 /** A message about a unit, in the terms of the file that its user has written. */
 export const inTermsOf = (unit: Described | undefined, text: string): string =>
-  unit && projectOf(unit) !== undefined ? withComposeKeys(text) : text;
+  isOfProject(unit) ? withComposeKeys(text) : text;
 
-/** Rethrows an error, with its hint in the terms of the unit that it is about. */
+/** The same for an error. */
+export function errorInTermsOf(unit: Described | undefined, error: FlotillaError): FlotillaError {
+  const { code, at, cause } = error;
+  const [message, hint] = [inTermsOf(unit, error.message), error.hint && inTermsOf(unit, error.hint)];
+  return message === error.message && hint === error.hint
+    ? error
+    : new FlotillaError(code, message, { at, cause, hint });
+}
+
+/** The unit in the place of an error, which may have a line number. */
+export const unitAt = ({ at }: FlotillaError): string | undefined => at?.replace(/:\d+$/, "");
+
+/** Rethrows an error in the terms of the unit that it is about. The cluster cannot do that for units that it does not have yet. */
 export const rethrowFor =
   (units: readonly { readonly unit: Described }[]) =>
   (error: unknown): never => {
-    if (!(error instanceof FlotillaError) || error.hint === undefined) throw error;
-    const { code, message, at, cause } = error;
-    const hint = inTermsOf(units.find(({ unit }) => unit.name === at)?.unit, error.hint);
-    throw hint === error.hint ? error : new FlotillaError(code, message, { at, cause, hint });
+    if (!(error instanceof FlotillaError)) throw error;
+    throw errorInTermsOf(units.find(({ unit }) => unit.name === unitAt(error))?.unit, error);
   };

@@ -1,0 +1,31 @@
+import type { View } from "../../core/schedule/view.ts";
+import type { Unit } from "../../core/unit/unit.ts";
+import type { NamedPort } from "../../core/unit/values.ts";
+import { urlOf } from "../../features/proxy/options.ts";
+
+/** Where clients reach a service of a Compose project. */
+export function endpointsOf({ catalog, state, homeOf }: View, name: string): string[] | undefined {
+  const unit = catalog.get(name);
+  if (!unit?.compose || unit.flotilla.ports.length === 0) return undefined;
+  // Replicas run outside the group, which has the virtual addresses.
+  const virtual = unit.requires.flatMap((one) => catalog.get(one)?.flotilla.addresses ?? []);
+  const machine = state.machines.get(homeOf(name) ?? "");
+  const hosts = virtual.length > 0 || !machine ? virtual.map(({ ip }) => ip) : [machine.address];
+  const { routes, ports } = unit.flotilla;
+  return [
+    ...routes.map(urlOf),
+    ...ports.flatMap((port) => hosts.map((host) => formatEndpoint(boundAddressOf(unit, port) ?? host, port))),
+  ];
+}
+
+const formatEndpoint = (host: string, { port, protocol }: NamedPort): string =>
+  `${host.includes(":") ? `[${host}]` : host}:${port}${protocol === "udp" ? "/udp" : ""}`;
+
+/** The address in an item of `ports`, unless it stands for all addresses. */
+function boundAddressOf({ text }: Unit, { port }: NamedPort): string | undefined {
+  const items = [...text.matchAll(/^PublishPort=\[?([\da-f.:]+?)\]?:(\d+)(?:-(\d+))?:[^:\n]+$/gim)];
+  const address = items.find(
+    ([, , first, last = first]) => Number(first) <= port && port <= Number(last),
+  )?.[1];
+  return address === "0.0.0.0" || address === "::" ? undefined : address;
+}
