@@ -189,7 +189,8 @@ function hintFor(failures: readonly UnitFailure[]): string {
     return "run flotillactl restore status to list these machines; the operation resumes automatically afterwards";
   if (of("needed") !== undefined) return "also stop or unload the units that require it";
   const unplaced = of("unplaced") ?? of("lacking");
+  const project = failures.find(({ name }) => name === unplaced)?.unit?.compose?.project;
   if (unplaced !== undefined)
-    return `the cluster keeps trying until a machine is eligible; to cancel, run flotillactl unload ${unplaced}`;
+    return `the cluster keeps trying until a machine is eligible; to cancel, run flotillactl unload ${project ?? unplaced}`;
   return "the operation continues in the background; run flotillactl list-unit-files to check its progress";
 }

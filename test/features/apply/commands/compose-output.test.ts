@@ -70,10 +70,9 @@ const unitOption = /\b[A-Z][a-z]\w+=|\[X-F/;
 
 test("a project without a machine is explained with the keys of its file", async ({ write, run }) => {
   write(shop("", "x-flotilla: { metadata: [disk=none] }"));
-  await run(6, "apply shop --timeout 1");
+  assert.match(await run(1, "apply shop"), "flotillactl unload shop\n");
   const commands = {
     "why shop-web": 0,
-    "status shop": 3,
     "list-units": 0,
     "cluster status": 0,
     "ready --no-look": 1,
