@@ -48,6 +48,7 @@ export const introducedIn = {
   "replica-checks": 12,
   "supplied-programs": 12,
   "earlier-failures": 12,
+  "slow-starts": 12,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

@@ -79,7 +79,8 @@ export function runProblem(view: UnitView): Problem | undefined {
   }
   if (health?.status === "unhealthy") {
     const [detail, since] = [health.reason ?? about.detail, health.since ?? undefined];
-    return problem("unit-unhealthy", "is unhealthy", { ...about, detail, since });
+    const summary = health.code === "slow-start" ? "is still starting" : "is unhealthy";
+    return problem("unit-unhealthy", summary, { ...about, detail, since });
   }
   if (!isLaunched(view) || rests === "done") return undefined;
   const crashed = where("restarting");

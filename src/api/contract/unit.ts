@@ -166,12 +166,17 @@ const health = z
       .nullable()
       .describe("the reason for the status, such as the output of the last failed check"),
     code: z
-      .enum(["crash-loop", "check-unable", "port-taken", "port-unreachable"])
+      .enum(["crash-loop", "check-unable", "port-taken", "port-unreachable", "slow-start"])
       .optional()
       .describe(
         "`crash-loop`: the unit keeps failing and systemd restarts it; `check-unable`: the check cannot run; " +
-          "`port-taken`: another process listens on the unit's port; `port-unreachable`: clients cannot connect to it",
+          "`port-taken`: another process listens on the unit's port; `port-unreachable`: clients cannot connect to it; " +
+          "`slow-start`: the unit has data and is late, but is left to finish its start",
       ),
+    isStarting: z
+      .literal(true)
+      .optional()
+      .describe("true if the unit has not been healthy since its start, and sets no limit for that"),
     since: z.iso.datetime().nullable().describe("when the unit became unhealthy"),
   })
   .describe(

@@ -108,7 +108,8 @@ export function failureError(
   timeoutMs: number,
   words: ReadonlyMap<string, readonly string[]> = new Map(),
 ): FlotillaError {
-  const isTimeout = failures.every(({ isLate }) => isLate);
+  // A unit that is unhealthy at the timeout has the exit status of a failure.
+  const isTimeout = failures.every(({ isLate }) => isLate) && !failures.some(isStillStarting);
   const undone = failures.filter(({ verdict }) => verdict.kind === "undone").map(({ name }) => name);
   const stillDown = failures
     .filter(({ unit, verdict }) => unit?.undone && verdict.kind === "failed")
@@ -128,10 +129,18 @@ export function failureError(
   return new FlotillaError(code, lines.join("\n"), { hint });
 }
 
+const isStillStarting = ({ unit, goal, isLate }: UnitFailure): boolean =>
+  goal === "launched" && isLate && unit?.health?.isStarting === true;
+
 const describeRollbacks = (reason: string): string => `the new revision was not kept: ${reason}`;
 
 /** Describes one unit. Units that were rolled back are described together, elsewhere. */
-function describe({ name, unit, goal, verdict }: UnitFailure, timeoutMs: number): string | [] {
+function describe(failure: UnitFailure, timeoutMs: number): string | [] {
+  const { name, unit, goal, verdict } = failure;
+  if (isStillStarting(failure)) {
+    const where = unit?.machine ? ` on ${callMachine(unit.machine)}` : "";
+    return `unit ${name} is still starting${where} after ${timeoutMs / 1000} s: ${unit?.health?.reason}`;
+  }
   switch (verdict.kind) {
     case "undone":
       return [];
@@ -182,6 +191,11 @@ function hintFor(failures: readonly UnitFailure[]): string {
   const reasons = failures.flatMap(({ unit }) => unit?.reasons ?? []);
   const advice = reasons.flatMap(({ message }) => adviceOn(message) ?? [])[0];
   if (advice !== undefined) return advice;
+  const slow = failures.find(isStillStarting);
+  if (slow) {
+    const undo = slow.unit?.trial ? `; to abandon the release, run flotillactl rollback ${slow.name}` : "";
+    return `it keeps running, and the units that wait for it start when it is ready; follow it with flotillactl journal -f ${slow.name}${undo}`;
+  }
   const of = (kind: string) => failures.find(({ verdict }) => verdict.kind === kind)?.name;
   const failed = of("failed") ?? of("undone");
   if (failed !== undefined) return `to see its log, run flotillactl journal ${failed}`;

@@ -27,8 +27,8 @@ export type Verdict =
   | { readonly kind: "undone"; readonly afterMs: number }
   | { readonly kind: "failed"; readonly afterMs: number; readonly on: Observed | undefined };
 
-/** With the default start period, a slow service is unhealthy before it is ready. A release gets this much longer too. */
-const slowStartMs = 20_000;
+/** An unhealthy unit gets this long to recover. */
+const recoveryMs = 20_000;
 /** Machines that were just adopted are taken over within seconds. */
 const adoptingMs = 5000;
 /** A machine is suspect while the leader reconnects to it, for example after a change of the lease. */
@@ -145,8 +145,9 @@ function judgeLaunched(unit: UnitView, on: Observed): Verdict {
     case "given-up":
     case "check-unable":
       return failed(holdsMs.failed, on);
+    case "slow-start":
     case "unhealthy":
-      return failed(slowStartMs, on);
+      return failed(unit.health?.isStarting ? Number.POSITIVE_INFINITY : recoveryMs, on);
     default:
       // The reasons may show a better cause than a failed step.
       return state === "failed" && code !== "step-failed" ? failed(holdsMs.completed, on) : waiting;
@@ -227,8 +228,10 @@ export async function waitForUnits(session: Session, wait: Wait): Promise<UnitFa
 
 /** A unit that waits for its turn after one that has failed would wait until the timeout. */
 function orBlocked(unit: UnitView | undefined, verdict: Verdict, failures: readonly UnitFailure[]): Verdict {
-  const isCause = ({ name, verdict: { kind } }: UnitFailure): boolean =>
-    (kind === "failed" || kind === "lacking") && unit?.pending?.includes(`after ${name}, which `) === true;
+  const isCause = ({ name, verdict: { kind }, isLate }: UnitFailure): boolean =>
+    !isLate &&
+    (kind === "failed" || kind === "lacking") &&
+    unit?.pending?.includes(`after ${name}, which `) === true;
   return verdict.kind === "waiting" && failures.some(isCause) ? { kind: "lacking", afterMs: 0 } : verdict;
 }
 
@@ -288,5 +291,6 @@ function describeProgress(units: readonly (UnitView | undefined)[]): string | un
   const [first] = units;
   if (first === undefined) return undefined;
   const others = units.length > 1 ? ` and ${units.length - 1} more` : "";
-  return `waiting for ${first.name}${others}${first.pending === null ? "" : `: ${first.pending}`}`;
+  const why = first.health?.isStarting ? `still starting: ${first.health.reason}` : first.pending;
+  return `waiting for ${first.name}${others}${why === null ? "" : `: ${why}`}`;
 }

@@ -7,6 +7,7 @@ import {
   observeAttempt,
   triedMachines,
 } from "./decisions/failed-starts.ts";
+import { startingPeer } from "./decisions/slow-starts.ts";
 import type { Leader } from "./leader.ts";
 import { moveGroup } from "./planned-moves.ts";
 import { resultOf } from "./propose.ts";
@@ -33,7 +34,10 @@ export function followFailovers(context: Leader): Part {
       known?.placementNumber === placementNumber
         ? known.attempt
         : { isComplete: clock.wall() - placement.since > RECENT_MS };
-    attempts.set(unit, { placementNumber, attempt: observeAttempt(situation(), placement, before) });
+    const seen = observeAttempt(situation(), placement, before);
+    const awaitsPeer = !!seen.failure && !!startingPeer(situation(), context, unit, placement.machine);
+    const attempt = awaitsPeer ? { ...seen, awaitsPeer, failingSinceMs: undefined } : seen;
+    attempts.set(unit, { placementNumber, attempt });
   };
   const queue = createQueue<OnwardMove>(context, {
     decide: (unit) => {

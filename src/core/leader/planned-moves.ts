@@ -23,6 +23,7 @@ import { createBacklog } from "./backlog.ts";
 import type { LeaderContext } from "./context.ts";
 import { decideDeparture } from "./decisions/departure.ts";
 import { isDispensable } from "./decisions/sidecars.ts";
+import { startingPeer } from "./decisions/slow-starts.ts";
 import { statusOn } from "./decisions/status.ts";
 import type { Leader } from "./leader.ts";
 import { proposeUntilTaken } from "./propose.ts";
@@ -205,12 +206,22 @@ async function verifyMove(context: Leader, prepared: Prepared, waiting: Waiting)
   );
   const verified = (): string[] =>
     sound.filter((unit) => unit === named || !isDispensable(context.situation(), unit, to));
-  const progress = () => progressOf(view, statusOf, { to, units, running: verified() });
+  const progress = (): MoveProgress => {
+    const running = verified();
+    const found = progressOf(view, statusOf, { to, units, running });
+    const failure = found === "failed" ? failureIn(statusOf, running) : undefined;
+    if (found === "elsewhere" || (failure && !startingPeer(context.situation(), context, failure.unit, to)))
+      return found;
+    const isSlow = (unit: string): boolean =>
+      view.state.placements.get(unit)?.machine === to &&
+      statusOn(context.situation(), unit, to, context).code === "slow-start";
+    return units.some(isSlow) ? "slow" : failure ? "starting" : found;
+  };
   for (const unit of units) view.arriving.set(unit, to);
   let now = progress();
   for (let next: MoveProgress | undefined = now; next !== undefined; ) {
     now = next;
-    const holdMs: number = now === "elsewhere" ? 0 : holdsMs[now];
+    const holdMs: number = now === "elsewhere" || now === "slow" ? 0 : holdsMs[now];
     next = await awaitChange(waiting, units, holdMs, () => (progress() === now ? undefined : progress()));
   }
   if (now === "failed" && !waiting.signal.aborted)
@@ -311,8 +322,11 @@ export function followDepartures(context: LeaderContext): Part {
   };
 }
 
-/** The progress of a moved group. `elsewhere`: it was placed on another machine. */
-type MoveProgress = Exclude<StatusState, "unknown"> | "elsewhere";
+/**
+ * The progress of a moved group. `elsewhere`: it was placed on another machine. `slow`: a start with data may take any time, so the
+ * verification ends, and the user can move the group again.
+ */
+type MoveProgress = Exclude<StatusState, "unknown"> | "elsewhere" | "slow";
 
 /** The unit that keeps a group from running there, and its problem. Units that only waited for another one come last. */
 function failureIn(

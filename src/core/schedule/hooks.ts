@@ -21,6 +21,8 @@ export interface DecisionHooks extends UnitTraits, PlacementRules, LifecycleRule
 interface UnitTraits {
   /** Whether the unit, and every unit that it requires, is exclusive unless Exclusive= says otherwise. */
   impliesExclusive?(unit: Unit): boolean;
+  /** Whether an interrupted start of this service could damage data. */
+  hasData?(catalog: Catalog, unit: string): boolean;
   /** Whether the unit is fenced by other means than the lease, and so must not keep an exclusive placement. */
   hasOwnFencing?(unit: Unit): boolean;
   /** The resources of the unit that only one machine may use at a time. They replace the device of a mount. */

@@ -244,6 +244,8 @@ export function readSetup(ctx: ParseContext): Setup | undefined {
 
 function isHarmless(line: string): boolean {
   if (/\$\{?MAINPID\b/.test(line)) return true;
+  // This only corrects the unit's own result.
+  if (/^\S+ \S+\.prepare\.sh accept_stop /.test(line)) return true;
   // This only waits for a lock.
   if (/^-?flock [\w ./@-]+ true$/.test(line)) return true;
   const [words = [], ...scripts] = commandsIn(line);

@@ -10,6 +10,8 @@ const states = {
   /** The first health check is under way. */
   "first-check": "starting",
   "not-healthy-yet": "starting",
+  /** A process with data is late, but is left to finish its start. */
+  "slow-start": "starting",
   /** An instance of a replica set that does not have every acknowledged write yet. */
   "not-in-sync": "starting",
   running: "ready",
@@ -57,7 +59,15 @@ export interface StatusFacts {
 export interface HealthFacts {
   readonly status: "starting" | "healthy" | "unhealthy" | "unknown";
   readonly reason: string | null;
-  readonly code?: "crash-loop" | "check-unable" | "port-taken" | "port-unreachable" | undefined;
+  readonly code?:
+    | "crash-loop"
+    | "check-unable"
+    | "port-taken"
+    | "port-unreachable"
+    | "slow-start"
+    | undefined;
+  /** It has not been healthy since its start, and the user has set no limit for that. */
+  readonly isStarting?: true | undefined;
 }
 
 export const statusWith = (code: StatusCode, detail?: string | null): UnitStatus => ({
@@ -120,6 +130,7 @@ const phrases: Readonly<Record<StatusCode, string>> = {
   deactivating: "is deactivating",
   "first-check": "is active, but not healthy yet",
   "not-healthy-yet": "is active, but not healthy yet",
+  "slow-start": "is still starting",
   "not-in-sync": "is not in sync",
   running: "is running",
   done: "has completed",

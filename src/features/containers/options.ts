@@ -162,10 +162,14 @@ declare module "../../core/unit/unit.ts" {
     readonly compose?: Membership;
     /** A container of a Compose project that can be reached from outside the project, or that mounts its dataset. */
     readonly hasPortsOrData?: boolean;
+    /** The units in its After= that need only have been started, as `service_started` says. */
+    readonly afterStartOf?: readonly string[];
+    /** `failure_action: rollback`: its start period is a limit, even with data. */
+    readonly rollsBackWhenLate?: boolean;
   }
 }
 
-function readMembership(ctx: ParseContext): Pick<Unit, "compose" | "hasPortsOrData"> {
+function readMembership(ctx: ParseContext): Partial<Unit> {
   const read = (key: string): string | undefined => listOf(ctx, "Unit", key).at(-1)?.value;
   const [name, project] = [ctx.name.name, read("X-ComposeProject")];
   const compose =
@@ -179,7 +183,12 @@ function readMembership(ctx: ParseContext): Pick<Unit, "compose" | "hasPortsOrDa
   const hasData = ["Volume", "PodmanArgs"]
     .flatMap(values)
     .some((one) => one.includes(dataDirectoryOf(compose.project)));
-  return { compose, hasPortsOrData: hasPorts || hasData };
+  return {
+    compose,
+    hasPortsOrData: hasPorts || hasData,
+    afterStartOf: listOf(ctx, "Unit", "X-ComposeAfterStart").map(({ value }) => value),
+    rollsBackWhenLate: read("X-ComposeFailureAction") === "rollback",
+  };
 }
 
 export const hooks: OptionHooks = {

@@ -5,6 +5,7 @@ import { FlotillaError } from "../../util/error.ts";
 import { shellScript } from "../../util/shell-script.ts";
 import { parseGenerated, type QuadletFile, serviceOf } from "./options.ts";
 import { withBridges } from "./scripts/bridges.ts";
+import { withCurrentWait } from "./scripts/earlier-waits.ts";
 import { imageInstaller } from "./scripts/image.ts";
 
 /** Where distributions put podman's generator. */
@@ -79,5 +80,5 @@ export async function generateQuadlets(
 
 export const hooks: ScriptHooks = {
   bundleInstaller: imageInstaller,
-  extendUnit: (view, record, machine) => ({ record: withBridges(view, record, machine) }),
+  extendUnit: (view, record, machine) => ({ record: withBridges(view, withCurrentWait(record), machine) }),
 };

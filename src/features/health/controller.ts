@@ -16,6 +16,7 @@ import { describeError } from "../../util/error.ts";
 import { isProxy } from "../proxy/options.ts";
 import {
   addCheckResult,
+  afterPeers,
   type CheckedHealth,
   currentHealth,
   decideFailure,
@@ -25,6 +26,8 @@ import {
   type HealthTask,
   isBeingVerified,
   isKnownDown,
+  isStarting,
+  lateHealth,
   pauseLocksOf,
   type Recovery,
   remedyFor,
@@ -54,6 +57,7 @@ import {
   proxyMachines,
   worstHealth,
 } from "./decisions/ports.ts";
+import { activationPeriodMs, hasCompleted, hasStartLimit, wasHealthy } from "./decisions/slow-starts.ts";
 import type { Role } from "./options.ts";
 import { failuresCheck } from "./scripts.ts";
 import { healthFailureOf } from "./state.ts";
@@ -76,6 +80,14 @@ interface Run {
   /** No other process has the ports, and connections to them are being tried. */
   isConnecting?: boolean;
 }
+
+/** Whether a running process is unhealthy only because it has not opened its port yet, and has no limit for that. */
+const isPortLate = (now: Situation, unit: string, { health }: CheckedHealth, run: Run | undefined): boolean =>
+  health === "unhealthy" &&
+  run?.history.fault?.kind === "closed" &&
+  !run.history.hasPassed &&
+  !hasStartLimit(now.view.catalog.get(unit)) &&
+  !hasCompleted(now, unit);
 
 /** A new leader may have a failover to make, so its checks of running units wait. */
 const SETTLING_MS = 5_000;
@@ -106,6 +118,7 @@ export function createPortChecks(context: Leader): PortChecks {
       run?.isPresumed ?? isPresumedReady(view, proxies, unit),
       startPeriodMs,
     );
+    if (health && isPortLate(situation(), unit, health, run)) return lateHealth(view, unit, health.reason);
     // Proxies get no new list while a first check has no result, and a connection can take seconds.
     return health?.reason === null && run?.isConnecting
       ? { ...health, reason: "connecting to its port" }
@@ -281,6 +294,43 @@ async function probePorts(leader: Leader, check: PortCheck): Promise<PortResult>
   return verdict(await Promise.all(attempts)) ?? { kind: "good" };
 }
 
+// Activations
+
+/** Reports the units that remain activating for long, because no timeout of systemd may end that. */
+function watchActivations(context: LeaderContext): Part & { of(unit: string): CheckedHealth | undefined } {
+  const { view, clock, situation } = context;
+  const watches = new Map<string, { lateAfterMs?: number; cancel(): void }>();
+  const look = (unit: string): void => {
+    const periodMs = activationPeriodMs(situation(), unit);
+    if (periodMs === undefined) {
+      watches.get(unit)?.cancel();
+      watches.delete(unit);
+    } else if (!watches.has(unit)) {
+      const cancel = clock.after(periodMs, () => {
+        watches.set(unit, { lateAfterMs: periodMs, cancel });
+        context.observed([unit]);
+      });
+      watches.set(unit, { cancel });
+    }
+  };
+  return {
+    look: (units) => {
+      for (const unit of units) look(unit);
+    },
+    of: (name) => {
+      const { lateAfterMs } = watches.get(name) ?? {};
+      if (lateAfterMs === undefined || activationPeriodMs(situation(), name) === undefined) return undefined;
+      const reason = `it has not become ready within ${lateAfterMs / 1000} s`;
+      return view.catalog.get(name)?.rollsBackWhenLate
+        ? { health: "unhealthy", reason }
+        : lateHealth(view, name, reason);
+    },
+    end: () => {
+      for (const { cancel } of watches.values()) cancel();
+    },
+  };
+}
+
 // Health checks
 
 /** Runs the checks of HealthCheck= and Port= on the machines of the units, over the leader's connections. */
@@ -298,6 +348,7 @@ function createHealthChecks(context: Leader): HealthChecks {
   const { view, clock, propose, controllers, situation } = context;
   const answers = new Map<string, HealthAnswers>();
   const ports = createPortChecks(context);
+  const activations = watchActivations(context);
 
   const check = async (unit: string, { placement, options }: Extract<HealthTask, { do: "check" }>) => {
     const { generation, machine } = placement;
@@ -305,7 +356,14 @@ function createHealthChecks(context: Leader): HealthChecks {
     const isKnown = known?.generation === generation && known.options === options;
     const before = isKnown
       ? known
-      : { generation, options, history: unchecked, fromMs: clock.now(), atMs: 0 };
+      : {
+          generation,
+          options,
+          history: unchecked,
+          wasHealthy: wasHealthy(situation(), placement),
+          fromMs: clock.now(),
+          atMs: 0,
+        };
     answers.set(unit, before);
     const { link } = controllers.get(machine) ?? {};
     const result = await link?.checkHealth(options.check, options.timeoutMs, pauseLocksOf(view, unit));
@@ -333,12 +391,18 @@ function createHealthChecks(context: Leader): HealthChecks {
       task.do === "check" ? check(unit, task) : void resultOf(await propose(task.command)),
   });
   const healthCheckOf = (unit: string): CheckedHealth | undefined => {
-    if (!view.catalog.get(unit)?.flotilla.health) return undefined;
+    const late = activations.of(unit);
+    if (late || !view.catalog.get(unit)?.flotilla.health) return late;
     const now = situation();
+    if (hasCompleted(now, unit)) return undefined;
     const known = answers.get(unit);
     const reason = known?.history.reason ?? healthFailureOf(view.state, unit)?.reason ?? null;
     const isKnown = known !== undefined && runningPlacement(now, unit)?.generation === known.generation;
-    return { health: isKnown ? currentHealth(now, unit, known) : "unknown", reason };
+    if (!isKnown) return { health: "unknown", reason };
+    const health = currentHealth(now, unit, known);
+    return health === "unhealthy" && isStarting(view, unit, known)
+      ? lateHealth(view, unit, reason)
+      : { health, reason };
   };
   const healthWith = (unit: string, ofPorts: CheckedHealth | undefined): CheckedHealth | undefined =>
     // The ports come first: an answer to HealthCheck= means nothing until the port is known to be the unit's.
@@ -352,12 +416,14 @@ function createHealthChecks(context: Leader): HealthChecks {
       for (const unit of units) if (answers.has(unit) && isKnownDown(situation(), unit)) answers.delete(unit);
       queue.look(units);
       ports.look(units);
+      activations.look(units);
     },
     of: (unit, machine) => healthWith(unit, ports.of(unit, machine)),
     direct: { healthChecks: { of: directHealth } },
     end: () => {
       queue.end();
       ports.end();
+      activations.end();
     },
   };
 }
@@ -662,7 +728,10 @@ export const hooks: ControllerHooks = {
       rank: 100,
       name: "failures",
       watches: ["units"],
-      create: (leader) => createRecoveryController(leader, leader.plannedMoves, decideFailure),
+      create: (leader) =>
+        createRecoveryController(leader, leader.plannedMoves, (now, unit) =>
+          afterPeers(now, leader, unit, decideFailure(now, unit)),
+        ),
     },
     { rank: 120, name: "healthChecks", watches: ["units"], create: createHealthChecks },
     { rank: 130, name: "restarts", watches: ["units"], create: createCrashLoopDetector },
@@ -670,7 +739,10 @@ export const hooks: ControllerHooks = {
       rank: 140,
       name: "remedies",
       watches: ["units"],
-      create: (leader) => createRecoveryController(leader, leader.plannedMoves, decideRemedy),
+      create: (leader) =>
+        createRecoveryController(leader, leader.plannedMoves, (now, unit) =>
+          afterPeers(now, leader, unit, decideRemedy(now, unit)),
+        ),
     },
     { rank: 230, name: "roles", watches: ["units"], create: createRoles },
   ],

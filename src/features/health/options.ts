@@ -7,7 +7,8 @@ import {
   readEach,
   readOption,
 } from "../../core/unit/option.ts";
-import { lastOf, listOf, valuesOf } from "../../core/unit/parse-context.ts";
+import { lastOf, listOf, type ParseContext, valuesOf } from "../../core/unit/parse-context.ts";
+import type { Unit } from "../../core/unit/unit.ts";
 import { oneOf, parseTimeSpan } from "../../core/unit/values.ts";
 
 /** How to check whether a unit works. Ports are those of 127.0.0.1 on its machine. */
@@ -162,7 +163,8 @@ const checkOptions: readonly FlotillaOption[] = [
     meaning:
       "The grace period after a start, during which failed checks are ignored until the first check " +
       "succeeds. After a leader change, the period begins when the new leader first observes the unit. " +
-      "Default: 10s, or 30s while a release or a planned move is verified.",
+      "Default: 10s, or 30s while a release or a planned move is verified. Without this option, a service with data " +
+      "is not restarted, moved or rolled back before its first successful check.",
   },
   {
     name: "OnUnhealthy",
@@ -200,4 +202,24 @@ const options: readonly FlotillaOption[] = [
   ...checkOptions.map((option): FlotillaOption => ({ ...option, isForPlacement: true, globalHint })),
 ];
 
-export const hooks: OptionHooks = { options };
+declare module "../../core/unit/unit.ts" {
+  interface Unit {
+    /** It sets HealthStartPeriod=. */
+    readonly hasStartPeriod?: true;
+    /** Its start can take time, and only systemd's default limits that. */
+    readonly hasDefaultTimeout?: true;
+  }
+}
+
+function readStartLimits(ctx: ParseContext): Pick<Unit, "hasStartPeriod" | "hasDefaultTimeout"> {
+  const has = (...keys: string[]): boolean => keys.some((key) => listOf(ctx, "Service", key).length > 0);
+  const type = listOf(ctx, "Service", "Type").at(-1)?.value ?? "";
+  const takesTime =
+    /^(notify|forking|dbus)/.test(type) || (type !== "oneshot" && has("ExecStartPre", "ExecStartPost"));
+  return {
+    ...(listOf(ctx, section, "HealthStartPeriod").length > 0 && { hasStartPeriod: true }),
+    ...(takesTime && !has("TimeoutStartSec", "TimeoutSec") && { hasDefaultTimeout: true }),
+  };
+}
+
+export const hooks: OptionHooks = { options, readUnit: readStartLimits };

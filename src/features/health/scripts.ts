@@ -7,8 +7,11 @@ import { withDeadline } from "../../core/machine/ssh/lifetime.ts";
 import { asRoot, quote } from "../../core/machine/ssh/shell.ts";
 import type { Connection } from "../../core/machine/ssh/ssh.ts";
 import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
+import { definitionOn } from "../../core/schedule/view.ts";
+import { type Attachment, dropInMode } from "../../core/unit/attachment.ts";
 import { describeError, FlotillaError, maskUrlCredentials } from "../../util/error.ts";
 import { shellScript } from "../../util/shell-script.ts";
+import { hasData } from "./decisions/slow-starts.ts";
 import type { HealthCheck } from "./options.ts";
 
 /** The result of one check. `unable`: it could not be made, which says nothing about the unit. */
@@ -170,10 +173,22 @@ const invalidResponse = ({ kind, port }: PortCheck): CheckResult => ({
   reason: `port ${port} did not return a valid ${kind} response`,
 });
 
+/** The time that container-check.sh needs after a timeout. */
+const CLEANUP_MS = 5_000;
+
+/** The script for a command, and its limit. Killing Podman would leave the processes of its check in the container. */
+function withCleanup(command: string, limitMs: number): [script: string, limitMs: number] {
+  const [, container] = /^(?:\/usr\/bin\/)?podman healthcheck run (\w[\w.-]*)$/.exec(command) ?? [];
+  if (container === undefined) return [command, limitMs];
+  const functions = shellScript("features/health/scripts/container-check.sh");
+  return [`${functions}check_container ${container} ${Math.ceil(limitMs / 1000)}`, limitMs + CLEANUP_MS];
+}
+
 /** `timeout` kills the command on the machine, even if the connection is lost. */
 async function runCheck(connection: Connection, command: string, limitMs: number): Promise<CheckResult> {
-  const { exitCode } = await runCommand(connection, checkCommand(connection.user, command, limitMs), {
-    limitMs: limitMs + COMMAND_GRACE_MS,
+  const [script, killMs] = withCleanup(command, limitMs);
+  const { exitCode } = await runCommand(connection, checkCommand(connection.user, script, killMs), {
+    limitMs: killMs + COMMAND_GRACE_MS,
     outputBytesMax: ANSWER_BYTES_MAX,
   });
   if (exitCode === 0) return { kind: "good" };
@@ -305,4 +320,20 @@ declare module "../../core/machine/link.ts" {
   interface MachineOperations extends ReturnType<typeof operations> {}
 }
 
-export const hooks: ScriptHooks = { operations };
+/** It precedes all other drop-ins, so that one on the machine can still set a limit. */
+const noStartTimeout: Attachment = {
+  kind: "drop-in",
+  name: "00-flotilla-start.conf",
+  text: "[Service]\nTimeoutStartSec=infinity\n",
+  mode: dropInMode,
+  isSecret: false,
+};
+
+export const hooks: ScriptHooks = {
+  operations,
+  extendUnit: (view, record, machine) => {
+    const { name, files = [], filesVersion = 0 } = record;
+    if (!definitionOn(view, name, machine)?.hasDefaultTimeout || !hasData(view.catalog, name)) return {};
+    return { record: { ...record, files: [...files, noStartTimeout], filesVersion: filesVersion + 1 } };
+  },
+};

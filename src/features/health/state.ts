@@ -23,6 +23,8 @@ export interface HealthFailure {
   readonly reason: string;
   /** The unit is in a crash loop, which a successful check does not end. */
   readonly isRestarting?: true;
+  /** No check has succeeded since the start, and the unit sets no limit for that. */
+  readonly isStarting?: true;
 }
 
 /** The health failure of the unit's current start; undefined if it is healthy or has not been checked. */
@@ -48,11 +50,12 @@ interface HealthChange {
   readonly counts: boolean;
   /** The unit is in a crash loop. */
   readonly isRestarting?: true;
+  readonly isStarting?: true;
 }
 
 /** A unit has become unhealthy, or is healthy again. Counted failures are remembered like those of OnFailure=. */
 function noteHealth(ctx: ApplyContext, command: HealthChange): Answer {
-  const { held, isHealthy, reason, counts, isRestarting } = command;
+  const { held, isHealthy, reason, counts, isRestarting, isStarting } = command;
   if (!isHeld(ctx.state, held) && !(isRestarting && isHeldGlobally(ctx.state, held)))
     return heldChanged(held);
   const { machine } = held;
@@ -63,7 +66,7 @@ function noteHealth(ctx: ApplyContext, command: HealthChange): Answer {
       ctx.tell({ kind: "healthy", unit, machine });
       continue;
     }
-    const failure = { machine, generation, at: ctx.at, reason };
+    const failure = { machine, generation, at: ctx.at, reason, ...(isStarting && { isStarting }) };
     ctx.state.ailments.set(unit, isRestarting ? { ...failure, isRestarting } : failure);
     ctx.tell({ kind: "unhealthy", unit, machine, reason });
     const before = ctx.state.failures.get(unit) ?? [];
@@ -88,7 +91,9 @@ const wording: Wording<keyof HealthEvents> = {
 };
 
 const commands = {
-  health: decision(noteHealth, { format: ({ isRestarting }) => isRestarting && 4 }),
+  health: decision(noteHealth, {
+    format: ({ isRestarting, isStarting }) => (isStarting ? 12 : isRestarting && 4),
+  }),
 };
 
 declare module "../../core/cluster/command.ts" {

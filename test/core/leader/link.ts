@@ -44,7 +44,7 @@ export interface FakeMachine {
   readonly done: string[];
   /** Why the distribution wants a reboot, and why the machine refuses one. */
   readonly needs: { reboot?: string; refusal?: string };
-  /** `auto-restart`: systemd waits to start it again. `run`: and with that a run of it has ended so. */
+  /** `active` may end in `/SUB`. `auto-restart`: systemd waits to start it again. `run`: and with that a run of it has ended so. */
   become(unit: string, active: string, run?: Run): void;
 }
 
@@ -84,8 +84,8 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
   const done: string[] = [];
   const needs: FakeMachine["needs"] = {};
   const stateOf = (name: string): UnitState => {
-    const state = active.get(name) ?? "inactive";
-    return { name, load: "loaded", active: state === "auto-restart" ? "activating" : state, sub: state };
+    const [state = "", sub = state] = (active.get(name) ?? "inactive").split("/");
+    return { name, load: "loaded", active: state === "auto-restart" ? "activating" : state, sub };
   };
   const become = (unit: string, state: string, run?: Run): void => {
     active.set(unit, state);

@@ -72,6 +72,8 @@ export function compare(conversion: Conversion, reference: Reference): Compariso
     if (!given || !rendered.includes(service))
       return [{ service, subject: "exists", ours: !given, theirs: !!given }];
     const [ours, theirs] = [renderedModel(conversion, service), referenceModel(given)];
+    // Docker chooses its default when it creates the container.
+    if (given.hostname === undefined) delete ours["hostname"];
     return Object.keys({ ...ours, ...theirs }).map((subject) => ({
       service,
       subject,

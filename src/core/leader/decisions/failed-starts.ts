@@ -34,6 +34,8 @@ export interface Attempt {
   readonly hasRun?: boolean | undefined;
   /** Its start is under way, and needs a mount from a file server. */
   readonly awaitsMount?: boolean;
+  /** Its failures do not count yet, because another service of its group is still starting. */
+  readonly awaitsPeer?: boolean;
   /** Why the unit does not run at this moment. */
   readonly failure?: string | undefined;
 }
@@ -120,12 +122,13 @@ function hasRunningPeer(now: Situation, { unit, machine }: Placement): boolean {
 export function decideFailover(
   now: Situation,
   { unit, machine }: Placement,
-  { failure, failingSinceMs, awaitsMount }: Attempt,
+  { failure, failingSinceMs, awaitsMount, awaitsPeer }: Attempt,
 ): Verdict<OnwardMove> {
   const { view, nowMs, machines } = now;
   const tried = triedMachines(view.state.stays.get(unit) ?? []);
   if (!tried) return {};
-  if (failure === undefined || failingSinceMs === undefined) return awaitsMount ? { againMs: POLL_MS } : {};
+  if (failure === undefined || failingSinceMs === undefined)
+    return awaitsMount || awaitsPeer ? { againMs: POLL_MS } : {};
   if (closureOf(unit, view.catalog.requirements).some((name) => wasFailing(view, name))) return {};
   const failingMs = nowMs - failingSinceMs;
   if (failingMs < FAILING_MS) return { againMs: FAILING_MS - failingMs };

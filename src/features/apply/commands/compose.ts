@@ -48,8 +48,8 @@ export async function readComposeTree(
   const at = join(directory, file);
   const boundary = createBoundary([directory, ...allowed]);
   const present = known.filter(({ isDestroyed }) => !isDestroyed);
-  const deployed = new Map(present.map(({ name, text = "" }) => [name, text]));
-  let conversion = convertIn(directory, file, boundary, { deployed, isRerendering });
+  const cluster = { deployed: new Map(present.map(({ name, text = "" }) => [name, text])), isRerendering };
+  let conversion = convertIn(directory, file, boundary, cluster);
   const members = present.filter((unit) => projectOf(unit) === conversion.name).map(({ name }) => name);
   const skipped = new Set(conversion.directories.map((path) => resolve(directory, path)));
   const own = await readTree(directory, allowed, skipped);
@@ -79,7 +79,7 @@ export async function readComposeTree(
   }
   const { name, questions } = conversion;
   const survey = questions.length > 0 ? await surveyStorage(client, name, questions) : undefined;
-  if (survey) conversion = convertIn(directory, file, boundary, { deployed, isRerendering, survey });
+  if (survey) conversion = convertIn(directory, file, boundary, { ...cluster, survey });
   const staged = await stageProject(directory, conversion, present, signal);
   const listStaged = (): string[] =>
     readdirSync(staged.directory).map((name) => join(staged.directory, name));
@@ -111,12 +111,7 @@ export async function readComposeTree(
       const volumes = new Map(
         all.map(({ unit }) => [unit.name.replace(/@?\.service$/, ""), unit.flotilla.image?.volumes ?? []]),
       );
-      const next = convertIn(directory, file, boundary, {
-        deployed,
-        isRerendering,
-        survey,
-        imageVolumes: volumes,
-      });
+      const next = convertIn(directory, file, boundary, { ...cluster, survey, imageVolumes: volumes });
       const isSame = isDeepStrictEqual([next.files, next.findings], [conversion.files, conversion.findings]);
       return isSame ? undefined : treeOf(staged.revise(next));
     },

@@ -207,26 +207,6 @@ merge() {
   durable_write "$3" cat "$new"
 }
 
-# await_health CONTAINER SECONDS PAUSE-LOCK. The time in which a snapshot pauses the project does not count; see pause.sh.
-await_health() {
-  end=$(($(date +%s) + $2))
-  while :; do
-    began=$(date +%s) status=0
-    podman healthcheck run "$1" >/dev/null || status=$?
-    [ $status != 0 ] || return 0
-    if [ -e "$3" ] && [ -n "$(find "$3" -newermt '-1 second' ! -newermt '61 seconds')" ]; then
-      sleep 1
-      end=$((end + $(date +%s) - began))
-      continue
-    fi
-    [ $status = 1 ] || fail "$1 has exited, or has no health check"
-    [ "$(date +%s)" -lt $end ] || break
-    sleep 1
-  done
-  said=$(podman container inspect --format '{{range .State.Health.Log}}{{println .Output}}{{end}}' "$1" | grep . | tail -n 1)
-  fail "$1 is not healthy after $2 s: check its log, or raise start_period${said:+; its check said: $said}"
-}
-
 expect_active() {
   systemctl is-active --quiet "$1" || fail "$1 is not active, and this container depends on it"
 }

@@ -5,6 +5,8 @@ const parts = [
   "features/containers/scripts/pull.sh",
   "features/containers/scripts/path-state.sh",
   "features/containers/scripts/compose-data.sh",
+  "features/health/scripts/container-check.sh",
+  "features/containers/scripts/lifecycle.sh",
   "features/containers/scripts/compose.sh",
 ] as const;
 

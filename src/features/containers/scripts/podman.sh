@@ -15,6 +15,10 @@ load() {
     podman pull --quiet "dir:$directory"
     podman rmi --no-prune "sha256:$id"
   elif podman image exists "sha256:$id"; then
+    # Podman reads a HEALTHCHECK only with our manifest, and a pull of an OCI image replaces that.
+    if grep -qs '"Healthcheck"' "$directory/$id" && [ "$(podman image inspect --format '{{json .HealthCheck}}' "sha256:$id")" = null ]; then
+      podman pull --quiet "dir:$directory"
+    fi
     return
   fi
   touch "$marker"

@@ -1,7 +1,9 @@
-import type { Decision, RequestCommand } from "../../../core/cluster/command.ts";
+import type { Decision, Held, RequestCommand } from "../../../core/cluster/command.ts";
 import type { Failure } from "../../../core/cluster/failures.ts";
 import type { ClusterState, Placement } from "../../../core/cluster/state.ts";
+import { supports } from "../../../core/format.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
+import { startingPeer } from "../../../core/leader/decisions/slow-starts.ts";
 import { type Checks, servingStatusOn, statusOn } from "../../../core/leader/decisions/status.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
 import { groupFilter } from "../../../core/schedule/catalog.ts";
@@ -14,12 +16,15 @@ import { isUnderWay } from "../../rollouts/state/hooks.ts";
 import type { HealthOptions } from "../options.ts";
 import type { CheckResult } from "../scripts.ts";
 import { type HealthFailure, healthFailureOf } from "../state.ts";
+import { hasCompleted, hasData, hasStartLimit } from "./slow-starts.ts";
 
 /** The health checks of one start of a unit. Times are on the leader's clock. */
 export interface HealthAnswers {
   readonly generation: number;
   readonly options: HealthOptions;
   readonly history: CheckHistory;
+  /** It had been healthy before these checks. */
+  readonly wasHealthy?: boolean;
   /** When the start was first seen, plus the time for which snapshots have paused it. */
   readonly fromMs: number;
   /** When the last check ended. */
@@ -39,6 +44,17 @@ export function decideHealth(
   const defined = now.view.catalog.get(unit)?.flotilla.health;
   const placement = defined && runningPlacement(now, unit);
   if (!placement) return {};
+  if (hasCompleted(now, unit)) {
+    const command = {
+      kind: "health",
+      held: heldAt(placement),
+      isHealthy: true,
+      counts: false,
+      reason: "it has completed",
+    } as const;
+    const isCurrent = placement === now.view.state.placements.get(unit);
+    return isCurrent && healthFailureOf(now.view.state, unit) ? { task: { do: "agree", command } } : {};
+  }
   // The process of an earlier start keeps its own check, and its results do not count against the next start.
   const isOutdated = placement !== now.view.state.placements.get(unit);
   const options = isOutdated && answers?.generation === placement.generation ? answers.options : defined;
@@ -46,8 +62,13 @@ export function decideHealth(
   if (answers?.generation !== placement.generation || answers.options !== options) return { task: check };
   const health = currentHealth(now, unit, answers);
   const failure = healthFailureOf(now.view.state, unit);
+  // In an older format, the record of a slow start would trigger OnUnhealthy=.
+  const isRecordable = (): boolean =>
+    supports(now.view.state, "slow-starts") ||
+    !(isStarting(now.view, unit, answers) && hasData(now.view.catalog, unit));
   const hasChanged =
-    (health === "unhealthy" && !failure) || (health === "healthy" && hasFailedChecks(failure));
+    (health === "unhealthy" && !failure && isRecordable()) ||
+    (health === "healthy" && hasFailedChecks(failure));
   if (hasChanged && !isOutdated)
     return { task: { do: "agree", command: newHealth(now, placement, answers, health === "healthy") } };
   const againMs = answers.atMs + nextCheckMs(options, answers.history) - now.nowMs;
@@ -84,15 +105,33 @@ export function isKnownDown(now: Situation, unit: string): boolean {
 const hasFailedChecks = (failure: HealthFailure | undefined): boolean =>
   failure !== undefined && !failure.isRestarting;
 
+/** Whether the unit has not been healthy since its start, and sets no limit for that. */
+export const isStarting = ({ catalog }: View, unit: string, answers: HealthAnswers): boolean =>
+  !answers.history.hasSucceeded && !answers.wasHealthy && !hasStartLimit(catalog.get(unit));
+
+const heldAt = ({ unit, machine, bootId, generation }: Placement): Held => ({
+  machine,
+  bootId,
+  units: [{ unit, generation }],
+});
+
 function newHealth(
   { view }: Situation,
-  { unit, machine, bootId, generation }: Placement,
-  { options, history }: HealthAnswers,
+  placement: Placement,
+  answers: HealthAnswers,
   isHealthy: boolean,
 ): Decision {
-  const held = { machine, bootId, units: [{ unit, generation }] };
-  const counts = options.onUnhealthy !== "none" && view.state.units.get(unit)?.desired === "launched";
-  return { kind: "health", held, isHealthy, counts, reason: history.reason ?? "health check passed" };
+  const { unit } = placement;
+  const isLate = isStarting(view, unit, answers) && supports(view.state, "slow-starts");
+  const hasRemedy = answers.options.onUnhealthy !== "none" && !(isLate && hasData(view.catalog, unit));
+  return {
+    kind: "health",
+    held: heldAt(placement),
+    isHealthy,
+    counts: hasRemedy && view.state.units.get(unit)?.desired === "launched",
+    reason: answers.history.reason ?? "health check passed",
+    ...(isLate && { isStarting: true }),
+  };
 }
 
 interface CheckHistory {
@@ -150,8 +189,8 @@ export function addCheckResult(
       return { ...before, unable: (before.unable ?? 0) + 1, reason: result.reason };
     case "bad": {
       if (result.isPaused) return before;
-      const isStarting = !before.hasSucceeded && sinceMs < startPeriodMs;
-      const failures = isStarting ? 0 : before.failures + 1;
+      const isIgnored = !before.hasSucceeded && sinceMs < startPeriodMs;
+      const failures = isIgnored ? 0 : before.failures + 1;
       return { failures, hasSucceeded: before.hasSucceeded, reason: result.reason };
     }
   }
@@ -174,10 +213,19 @@ export function nextCheckMs({ intervalMs }: HealthOptions, history: CheckHistory
 export interface CheckedHealth {
   readonly health: Health | "unknown";
   readonly reason: string | null;
-  readonly code?: "port-taken" | "port-unreachable" | undefined;
+  readonly code?: "port-taken" | "port-unreachable" | "slow-start" | undefined;
+  readonly isStarting?: true;
   /** The unit listens properly, but the machine of a proxy cannot connect. */
   readonly concernsOnlyProxies?: boolean;
 }
+
+/** The health of a unit that is past its start period, and has neither been healthy nor a limit for that. */
+export const lateHealth = ({ catalog }: View, unit: string, reason: string | null): CheckedHealth => ({
+  health: "unhealthy",
+  reason,
+  isStarting: true,
+  code: hasData(catalog, unit) ? "slow-start" : undefined,
+});
 
 /** Without `machine`, a crash loop on any machine counts. */
 export function crashLoopOf(state: ClusterState, unit: string, machine?: string): HealthFacts | undefined {
@@ -189,10 +237,10 @@ export function crashLoopOf(state: ClusterState, unit: string, machine?: string)
 export function checkOf({ healthChecks }: Checks, unit: string, machine?: string): HealthFacts | undefined {
   const checked = healthChecks.of(unit, machine);
   if (!checked) return undefined;
-  const { health, reason, code } = checked;
+  const { health, reason, code, isStarting } = checked;
   return health === "unable"
     ? { status: "unknown", reason, code: "check-unable" }
-    : { status: health, reason, ...(code ? { code } : {}) };
+    : { status: health, reason, ...(code && { code }), ...(isStarting && { isStarting }) };
 }
 
 // Recovery
@@ -295,7 +343,7 @@ export function decideRemedy(now: Situation, unit: string): Recovery {
   const failure = healthFailureOf(view.state, unit);
   const options = view.catalog.get(unit)?.flotilla;
   const remedy = failure ? remedyFor(options, failure.isRestarting === true) : "none";
-  if (!failure || remedy === "none") return {};
+  if (!failure || remedy === "none" || (failure.isStarting && hasData(view.catalog, unit))) return {};
   // Failures are counted as of the time when the unit became unhealthy, so that recovery does not resume an hour later.
   const failures = recentFailures(view.state, failure.at, unit).length;
   if (failures > (options?.onFailureLimit ?? 0))
@@ -309,6 +357,13 @@ export function decideRemedy(now: Situation, unit: string): Recovery {
   if (againMs > 0) return { againMs, note };
   if (remedy === "move") return { task: { do: "move", reason: "the unit was unhealthy" }, note };
   return { task: { do: "agree", command: restartOf(view, placement) }, note };
+}
+
+/** Postpones a move while another service of the group is still starting with data. */
+export function afterPeers(now: Situation, checks: Checks, unit: string, recovery: Recovery): Recovery {
+  const machine = now.view.state.placements.get(unit)?.machine;
+  const peer = recovery.task?.do === "move" && startingPeer(now, checks, unit, machine);
+  return peer ? { againMs: RECHECK_MS, note: `the unit will not move while ${peer} is starting` } : recovery;
 }
 
 /** The placement of a launched unit that can be restarted or moved now. */

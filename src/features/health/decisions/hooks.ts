@@ -1,5 +1,6 @@
 import type { DecisionHooks } from "../../../core/schedule/hooks.ts";
 import { type CheckedHealth, checkOf, crashLoopOf } from "./health.ts";
+import { hasData } from "./slow-starts.ts";
 
 declare module "../../../core/leader/decisions/status.ts" {
   interface Checks {
@@ -8,6 +9,7 @@ declare module "../../../core/leader/decisions/status.ts" {
 }
 
 export const hooks: DecisionHooks = {
+  hasData,
   // A service that keeps crashing gets clients while it runs.
   healthOf: (state, checks, unit, machine, isServing) =>
     (isServing ? undefined : crashLoopOf(state, unit, machine)) ?? checkOf(checks, unit, machine),

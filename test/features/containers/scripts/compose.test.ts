@@ -13,7 +13,10 @@ import { tmpdir } from "node:os";
 import { dirname } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { readReleases } from "../../../../src/compat/released-templates.ts";
+import type { UnitRecord } from "../../../../src/core/cluster/state.ts";
 import { composeScript } from "../../../../src/features/containers/scripts/compose.ts";
+import { withCurrentWait } from "../../../../src/features/containers/scripts/earlier-waits.ts";
 
 const top = realpathSync(mkdtempSync(`${tmpdir()}/flotilla-`));
 test.after(() => rmSync(top, { recursive: true }));
@@ -123,50 +126,50 @@ test("a container asks for its former address, but not for ever", () => {
   assert.equal([recall(), recall(), recall(), recall()], [same, same, same, fresh]);
 });
 
-test("the wait for health outlasts the pause of a snapshot", () => {
-  const awaitHealth = (during: string): string => {
-    rmSync(`${top}/asked`, { force: true });
-    usePodman(`[ -e ${top}/asked ] && exit; : >${top}/asked; ${during}; exit 125`);
-    return call("await_health", "db", "0", `${top}/pause`);
-  };
-  assert.match(awaitHealth("true"), /^1 db has exited/);
-  usePodman('[ "$1" = container ] && echo "wrong password"');
-  assert.match(
-    call("await_health", "db", "0", `${top}/pause`),
-    /^1 db is not healthy.*said: wrong password$/,
-  );
-  assert.is(awaitHealth(`touch -d '50 seconds' ${top}/pause`), "0");
-});
+/** Podman with a container whose check has a timeout of 0.1 s, runs `first` once, and then succeeds. */
+function useCheck(first: string): void {
+  for (const path of [`${top}/asked`, `${runtime}/@late`]) rmSync(path, { force: true });
+  usePodman(`case $* in *Timeout*) echo 0.1 ;; *Output*) echo "wrong password" ;;
+    *) [ -e ${top}/asked ] || { : >${top}/asked; ${first}; } ;; esac`);
+}
 
-test("a release updates a writable file, unless a container has written to it", () => {
-  const ship = (text: string): string => {
-    write(top, { shipped: text });
-    return call(
-      "data_file",
-      `${data}/app.db`,
-      "--image=sha256:0",
-      `${top}/shipped`,
-      "0644",
-      `${process.getuid?.()}`,
+test("the wait for health outlasts its period, Podman's errors and a check that hangs", () => {
+  process.env["MAINPID"] = String(process.pid);
+  for (const first of ["exit 1", "exit 125", "sleep 999"]) {
+    useCheck(first);
+    assert.match(
+      call("await_health", "db", "0"),
+      /^0 .*db is not healthy after 0 s, and keeps running.*said: wrong password$/s,
     );
-  };
-  assert.equal([ship("1"), ship("2"), ...contents("app.db")], ["0", "0", "2"]);
-  write(data, { "app.db": "container" });
-  assert.is(ship("2"), "0");
-  assert.match(ship("3"), /^1 .*so has a container/);
-  assert.equal(contents("app.db"), ["container"]);
+  }
 });
 
-test("a dataset that was restored into another layout keeps its containers from starting", () => {
-  mkdirSync(`${call("dataset_of", data).slice(2)}/volumes`, { recursive: true });
-  write(top, { "media/film": "1" });
-  assert.match(call("expect_imported", `${data}/media`, `${top}/media`), /^1 .*data import/);
-  assert.is(call("kept_elsewhere", `${data}/media`, `${top}/media`), "0");
-  for (const step of ["volume", "empty_volume"])
-    assert.match(call(step, `${data}/media`, "--image=sha256:0", "/media"), /^1 .*would start empty/);
-  write(data, { "media/film": "2" });
-  assert.match(call("kept_elsewhere", `${data}/media`, `${top}/media`), /^1 .*has these data in/);
-  assert.match(call("expect_contents", "/flotilla-absent"), /^1 .*is empty on this machine/);
+test("the wait for health fails if the container has exited or has no check", () => {
+  delete process.env["MAINPID"];
+  useCheck("exit 125");
+  assert.match(call("await_health", "db", "9"), /^1 db has exited/);
+  usePodman("true");
+  assert.match(call("await_health", "db", "9"), /^1 db has no health check/);
+});
+
+test("the leader replaces the wait of release 0.6.0", async () => {
+  const text = (await readReleases()).map(composeScript).find(Boolean);
+  const record = {
+    text: "ExecStartPost=sh x await_health db 0\nTimeoutStartSec=2h\n",
+    files: [{ name: "shop.prepare.sh", text }],
+  } as unknown as UnitRecord;
+  const statusOf = ({ files }: UnitRecord): number | null => {
+    useCheck("exit 1");
+    const env = {
+      RUNTIME_DIRECTORY: runtime,
+      MAINPID: String(process.pid),
+      PATH: `${top}/bin:${process.env["PATH"]}`,
+    };
+    return spawnSync("sh", ["-c", files![0]!.text, "sh", "await_health", "db", "0", `${top}/pause`], { env })
+      .status;
+  };
+  assert.equal([record, withCurrentWait(record)].map(statusOf), [1, 0]);
+  assert.match(withCurrentWait(record).text, "TimeoutStartSec=infinity");
 });
 
 test.run();

@@ -1,11 +1,13 @@
 import { isUnitName } from "../../../../core/unit/name.ts";
 import { pauseLockOf } from "../../../datasets/options/data.ts";
 import type { Dependency } from "./dependencies.ts";
+import { keepsEarlierForm } from "./earlier.ts";
 import { imageOf } from "./images.ts";
 import { type Project, readSource } from "./load.ts";
 import type { Mount } from "./mounts.ts";
 import { networkOwnerOf, writeNetworks, writePorts } from "./networks.ts";
 import { warnOfProxySettings } from "./proxy-labels.ts";
+import { literal } from "./quoting.ts";
 import { warnOfResolver } from "./resolver.ts";
 import {
   environmentOf,
@@ -87,6 +89,8 @@ export function convertService(around: Surroundings, name: string, service: Valu
   const isReplicated = replicas !== undefined;
   const storage = writeStorage({ project, unit, name, service, image, writable, isReplicated }, mounts);
   writeSettings(unit, service);
+  const isEarlier = keepsEarlierForm(project, unit.stem);
+  if (!isEarlier) unit.add("Container", "HostName", defaultHostName(around, name, service));
   const pauseLock = pauseLockOf(`${project.name}.service`);
   const isJob = isAwaitedAs("service_completed_successfully");
   const hooks = (key: string): string[] =>
@@ -94,9 +98,10 @@ export function convertService(around: Surroundings, name: string, service: Valu
       ? (service.get(key).refuse("is not supported for a job; make it part of command") ?? [])
       : hookCommands(unit, project, service.get(key), container);
   for (const line of hooks("post_start")) unit.add("Service", "ExecStartPost", line);
-  if (!isJob) writeHealth(unit, service, container, isAwaitedAs("service_healthy"), pauseLock);
+  if (!isJob)
+    writeHealth(unit, service, container, isAwaitedAs("service_healthy"), isEarlier ? [pauseLock] : []);
   else if (service.get("healthcheck").isSet) service.get("healthcheck").warn("is ignored for a job");
-  writeLifecycle(unit, service, isJob);
+  writeLifecycle(unit, service, isJob, isEarlier);
   // A container that a snapshot has paused would be killed before it has seen the signal to stop.
   if (storage.data && !isJob) unit.add("Service", "ExecStop", `-flock --shared --wait 60 ${pauseLock} true`);
   // This also runs after the container has exited.
@@ -108,11 +113,33 @@ export function convertService(around: Surroundings, name: string, service: Valu
 
 const lowPorts = "net.ipv4.ip_unprivileged_port_start";
 
+const HOST_NAME_LENGTH_MAX = 59;
+
+/** Podman would choose another host name at each start, and programs such as RabbitMQ name their data after it. */
+function defaultHostName(
+  { project, replicas }: Surroundings,
+  name: string,
+  service: Value,
+): string | undefined {
+  if (service.get("hostname").isSet || service.get("uts").isSet) return undefined;
+  // As in Docker, the name belongs to the network namespace.
+  const key = networkOwnerOf(project, service) ?? name;
+  const owner = project.services.get(key) ?? service;
+  if (owner.get("network_mode").text() === "host") return undefined;
+  const container = (!replicas.has(key) && owner.get("container_name").text()) || `${project.name}-${key}`;
+  const label = container
+    .replace(/[^a-z\d]/gi, "-")
+    .slice(0, HOST_NAME_LENGTH_MAX)
+    .replace(/-+$/, "");
+  return literal(owner.get("hostname").text(forms.word) ?? label) + (replicas.has(key) ? "-%i" : "");
+}
+
 /** `Requires=` would restart a container whenever the other one changes, so dependencies only order the starts. */
 function writeOrder(unit: UnitWriter, around: Surroundings, name: string, service: Value): void {
   const { project, dependencies, replicas } = around;
   const group = `${project.name}.service`;
   const isInGroup = !replicas.has(name);
+  const isEarlier = keepsEarlierForm(project, unit.stem);
   if (isInGroup) {
     unit.add("Unit", "Requires", group);
     unit.add("Unit", "After", group);
@@ -130,6 +157,9 @@ function writeOrder(unit: UnitWriter, around: Surroundings, name: string, servic
     }
     // The cluster would wait for ever for an optional service that fails.
     if (!isOptional) unit.add("X-Flotilla", "After", other);
+    const awaiting = dependencies.filter((one) => one.on === on && one.condition !== "service_started");
+    const own = awaiting.find(({ of }) => of === name);
+    if (!isEarlier && !own) unit.add("Unit", "X-ComposeAfterStart", other);
     if (!isInGroup) {
       if (condition !== "service_completed_successfully")
         value.warn(
@@ -137,7 +167,12 @@ function writeOrder(unit: UnitWriter, around: Surroundings, name: string, servic
         );
       continue;
     }
-    unit.add("Unit", "After", other);
+    // The other unit's start then lasts until it is healthy, which may be never.
+    const lasts =
+      !isEarlier && awaiting.length > 0 && awaiting.every((one) => one.condition === "service_healthy");
+    if (lasts && !own) unit.run("ExecStartPre", "await_start", other);
+    else if (lasts && own?.isOptional) unit.run("ExecStartPre", "await_optional", other);
+    else unit.add("Unit", "After", other);
     if (isOptional) continue;
     if (isRestarted) unit.add("Unit", "Requires", other);
     // Without a cluster, After= alone would also start the container when the other has failed.

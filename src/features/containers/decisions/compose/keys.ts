@@ -84,8 +84,8 @@ export const keys = {
     ignored: each("delay window", swarm),
   },
   "service.deploy.update_config": {
-    supported: words("monitor"),
-    ignored: each("parallelism delay failure_action max_failure_ratio order", swarm),
+    supported: words("monitor failure_action"),
+    ignored: each("parallelism delay max_failure_ratio order", swarm),
   },
   "service.deploy.resources": { supported: words("limits reservations") },
   "service.deploy.resources.limits": { supported: words("cpus memory pids") },

@@ -165,7 +165,7 @@ export function writeHealth(
   service: Value,
   container: string,
   isAwaited: boolean,
-  pauseLock: string,
+  earlierArguments: readonly string[],
 ): undefined {
   const check = service.get("healthcheck").check("service.healthcheck");
   const test = testOf(check);
@@ -195,7 +195,13 @@ export function writeHealth(
   unit.add("X-Flotilla", "HealthRetries", clamp(retries, 1, 99));
   unit.add("X-Flotilla", "HealthStartPeriod", span(startMs));
   if (!isAwaited) return;
-  unit.run("ExecStartPost", "await_health", container, String(Math.ceil(startMs / 1_000)), pauseLock);
+  unit.run(
+    "ExecStartPost",
+    "await_health",
+    container,
+    String(Math.ceil(startMs / 1_000)),
+    ...earlierArguments,
+  );
 }
 
 const signals: Readonly<Record<string, number>> = { HUP: 1, INT: 2, QUIT: 3, USR1: 10, USR2: 12 };
@@ -222,8 +228,8 @@ function restartOf(service: Value): Restart {
   return { restart, policy, attempts };
 }
 
-/** `isJob`: another service waits for this one to complete. */
-export function writeLifecycle(unit: UnitWriter, service: Value, isJob: boolean): void {
+/** `isJob`: another service waits for this one to complete. `isEarlier`: see `keepsEarlierForm`. */
+export function writeLifecycle(unit: UnitWriter, service: Value, isJob: boolean, isEarlier: boolean): void {
   const { restart, policy, attempts } = restartOf(service);
   const signal = service.get("stop_signal").text([/^[A-Za-z\d+-]+$/, "a signal such as SIGINT"]);
   const graceMs = service.get("stop_grace_period").duration();
@@ -232,13 +238,12 @@ export function writeLifecycle(unit: UnitWriter, service: Value, isJob: boolean)
   unit.add("Container", "StopTimeout", graceS);
   // The stop may first have to wait a minute for a snapshot.
   if (graceS !== undefined) unit.add("Service", "TimeoutStopSec", Math.max(70, graceS + 30));
-  // The first start may have to copy a volume, and the wait for health has its own limit.
-  unit.add("Service", "TimeoutStartSec", isJob ? "infinity" : "2h");
-  const monitor = service
-    .get("deploy")
-    .get("update_config")
-    .check("service.deploy.update_config")
-    .get("monitor");
+  unit.add("Service", "TimeoutStartSec", isEarlier && !isJob ? "2h" : "infinity");
+  const update = service.get("deploy").get("update_config").check("service.deploy.update_config");
+  const [monitor, action] = [update.get("monitor"), update.get("failure_action")];
+  if (action.isSet && action.text() !== "rollback") action.warn("is ignored, unless it is rollback");
+  else if (action.isSet && isEarlier) action.warn("is ignored until apply --rerender");
+  else unit.add("Unit", "X-ComposeFailureAction", action.text());
   // A container is active before its program has begun, so the cluster's default of a second would accept most crashes.
   const monitorMs = monitor.duration() ?? (isJob ? undefined : 5_000);
   if (monitorMs !== undefined && monitorMs > 3_600_000) monitor.refuse("must be at most 1h");
@@ -252,9 +257,16 @@ export function writeLifecycle(unit: UnitWriter, service: Value, isJob: boolean)
   } else {
     // A container that is ended by a signal exits with 128 plus its number. That is no failure if the unit was being stopped.
     const number = Number(signal) || signals[signal?.toUpperCase().replace(/^SIG/, "") ?? ""] || 15;
-    const statuses = [...new Set([137, 143, 128 + clamp(number, 1, 64)])].join(" ");
-    unit.add("Service", "SuccessExitStatus", statuses);
-    if (policy === "on-failure") unit.add("Service", "RestartForceExitStatus", statuses);
+    const statuses = [...new Set([137, 143, 128 + clamp(number, 1, 64)])].map(String);
+    if (isAlways || isEarlier) {
+      unit.add("Service", "SuccessExitStatus", statuses.join(" "));
+      if (policy === "on-failure") unit.add("Service", "RestartForceExitStatus", statuses.join(" "));
+    } else {
+      // Status 0 completes the service. Its unit stays active, so its dependants can start, and it does not run twice.
+      unit.add("Service", "RemainAfterExit", "yes");
+      // With SuccessExitStatus=, a container that was killed would count as completed too.
+      unit.run("ExecStopPost", "accept_stop", "%n", ...statuses);
+    }
   }
   if (!isAlways && policy !== "on-failure") return;
   unit.add("Service", "Restart", isAlways ? "always" : "on-failure");

@@ -39,7 +39,7 @@ test("a project is one group, whose unit has the data and names no container", (
     builds.map(({ context, options }) => [context, options]),
     [["app", ["--build-arg=A=1"]]],
   );
-  assert.match(text("shop-db.container"), "await_health shop-db 70 /run/shop-pause\n");
+  assert.match(text("shop-db.container"), "await_health shop-db 70\n");
   assert.match(text("shop-migrate.container"), /Type=oneshot.*\[X-Flotilla\].*After=shop-db.service/s);
   assert.equal(values("shop-migrate.container", "SuccessExitStatus"), []);
 });
@@ -250,7 +250,36 @@ test("an optional dependency only orders the starts", () => {
   const lines = ["depends_on: { b: { condition: service_healthy, required: false } }"];
   const { text, values } = convertWeb(lines, "  b: { image: b }");
   assert.not.match(text("shop-web.container"), "expect_active");
-  assert.equal(values("shop-web.container", "After"), ["shop.service", "shop-b.service"]);
+  assert.equal(values("shop-web.container", "After"), ["shop.service"]);
+  assert.match(text("shop-web.container"), "await_optional shop-b.service");
+});
+
+test("service_started does not wait for the health that another service awaits", () => {
+  const rest =
+    "  a: { image: a, links: [b], depends_on: { b: { condition: service_healthy } } }\n  b: { image: b }";
+  const { text } = convertWeb(["depends_on: [b]"], rest);
+  assert.match(text("shop-web.container"), /X-ComposeAfterStart=shop-b.*await_start shop-b/s);
+  assert.not.match(text("shop-a.container"), /AfterStart|await_start/);
+});
+
+test("a service can complete, unless it always restarts", () => {
+  const remains = (policy: string) =>
+    convertWeb([`restart: ${policy}`])
+      .values("shop-web.container", "RemainAfterExit")
+      .join();
+  assert.equal(["no", "on-failure", "always", "unless-stopped"].map(remains), ["yes", "yes", "", ""]);
+});
+
+test("the host name is stable, and belongs to the network namespace", () => {
+  for (const [line, name] of [
+    ["init: true", "shop-web"],
+    ["container_name: my_queue.1", "my-queue-1"],
+    ["hostname: own", "own"],
+    ["network_mode: service:b", "shop-b"],
+    ["network_mode: host", ""],
+    ["uts: host", ""],
+  ] as const)
+    assert.is(convertWeb([line], "  b: { image: b }").values("shop-web.container", "HostName").join(), name);
 });
 
 test("extra_hosts in both forms are merged", () => {

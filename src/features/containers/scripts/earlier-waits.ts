@@ -1,0 +1,27 @@
+import type { UnitRecord } from "../../../core/cluster/state.ts";
+import { shellScript } from "../../../util/shell-script.ts";
+
+const DISPATCH = '"$@"\n';
+/** Raise it when the scripts change, so that they are installed again. */
+const VERSION = 1;
+
+/**
+ * The script of release 0.6.0 killed a container that was slow to become healthy. Today's functions override its own on the
+ * machines. They are not stored, so the unit does not restart.
+ */
+export function withCurrentWait(record: UnitRecord): UnitRecord {
+  const { text, files = [] } = record;
+  const script = files.find(({ name }) => name.endsWith(".prepare.sh"));
+  if (!script?.text.endsWith(DISPATCH) || !text.includes(" await_health ")) return record;
+  const functions = script.text.includes("check_container()")
+    ? ""
+    : shellScript("features/health/scripts/container-check.sh") +
+      shellScript("features/containers/scripts/lifecycle.sh");
+  const current = { ...script, text: script.text.slice(0, -DISPATCH.length) + functions + DISPATCH };
+  return {
+    ...record,
+    text: text.replace(/^TimeoutStartSec=2h$/m, "TimeoutStartSec=infinity"),
+    files: files.map((file) => (file === script ? current : file)),
+    filesVersion: (record.filesVersion ?? 0) + VERSION,
+  };
+}
