@@ -1,4 +1,5 @@
 import type { Leader } from "../core/leader/leader.ts";
+import { setupWaitMsMax } from "../core/leader/machines/setup-queue.ts";
 import { dateUnits } from "../core/leader/machines/state-times.ts";
 import { notLeader } from "../core/raft/proposals.ts";
 import { attachUnitName } from "../features/volumes/options.ts";
@@ -212,7 +213,10 @@ function createObserver(leading: Pick<Leading, "leader" | "consensus">, clock: P
 const connectingMachines = ({ controllers }: Leader, nowMs: number): ReadonlySet<string> =>
   new Set(
     [...controllers.values()]
-      .filter(({ phase, keptSinceMs }) => phase === "connecting" && nowMs - keptSinceMs < CONNECTING_MS)
+      .filter(
+        ({ phase, keptSinceMs }) =>
+          phase === "connecting" && nowMs - keptSinceMs < CONNECTING_MS + setupWaitMsMax(controllers.size),
+      )
       .map(({ machine }) => machine),
   );
 

@@ -6,7 +6,7 @@ const names: Readonly<Record<string, string>> = {
   "src/core/lease": "common guard session session-start setup",
   "src/core/machine/files": "read remove scratch-files write",
   "src/core/machine/probes": "check cluster-traces mount-users",
-  "src/core/machine/ssh": "bridge renice-sshd revoked-keys",
+  "src/core/machine/ssh": "bridge revoked-keys",
   "src/core/machine/systemd": "shutdown",
   "src/features/addresses/scripts": "address",
   "src/features/containers/scripts": "quadlet",

@@ -13,6 +13,7 @@ import type { Situation } from "./decisions/situation.ts";
 import type { Operate } from "./fencing.ts";
 import type { MachineController } from "./machines/controller.ts";
 import { createFirstRound, type FirstRound } from "./machines/lease.ts";
+import { createSetupQueue, type SetupQueue } from "./machines/setup-queue.ts";
 import { createPropose, type Propose } from "./propose.ts";
 import { askMembers } from "./reachability.ts";
 import type { StartOrder } from "./start-order.ts";
@@ -34,6 +35,7 @@ export interface LeaderContext extends LeaderServices {
   readonly controllers: ReadonlyMap<string, MachineController>;
   readonly propose: Propose;
   readonly firstRound: FirstRound;
+  readonly setupQueue: SetupQueue;
   /** Resolves when a quorum has confirmed this leader, in a round that began after the call. */
   confirm(): Promise<void>;
   connect(
@@ -138,6 +140,7 @@ export function createContext(
       if (term !== epoch) throw leadershipLost();
     },
     firstRound: createFirstRound(clock, heldMachines(state), state.lease.ttlMs * FIRST_ROUND_PER_TTL),
+    setupQueue: createSetupQueue(clock, state.machines.size),
     connect: (machine, signal, onRegistered) =>
       options.connect(machine, {
         cluster: state.cluster,

@@ -25,6 +25,7 @@ import { decideDeparture } from "./decisions/departure.ts";
 import { isDispensable } from "./decisions/sidecars.ts";
 import { startingPeer } from "./decisions/slow-starts.ts";
 import { statusOn } from "./decisions/status.ts";
+import { untilObserved } from "./first-observation.ts";
 import type { Leader } from "./leader.ts";
 import { proposeUntilTaken } from "./propose.ts";
 import { agreeOn, createQueue, type Part } from "./queue.ts";
@@ -99,7 +100,6 @@ export function createPlannedMoves(context: Leader): PlannedMoves {
   const { clock, view, log, controllers, watchers } = context;
   const over = new AbortController();
   const waiting = { clock, watchers, signal: over.signal };
-  const seenOn = (machine: string, unit: string) => controllers.get(machine)?.units?.of(unit);
 
   const whyUnavailable = (machine: MachineRecord): string | undefined => {
     const controller = controllers.get(machine.id);
@@ -108,7 +108,7 @@ export function createPlannedMoves(context: Leader): PlannedMoves {
   };
   const isPrepared = (unit: string, machine: string): boolean => {
     const wanted = wantedOn(view, machine, unit);
-    const seen = seenOn(machine, unit);
+    const seen = controllers.get(machine)?.units?.of(unit);
     return wanted.kind !== "absent" && seen?.text === wanted.text && seen.dropIn === wanted.dropIn;
   };
   const pushFiles = createBacklog(clock, (units) => {
@@ -132,9 +132,9 @@ export function createPlannedMoves(context: Leader): PlannedMoves {
       const unit = units.find((name) => controllers.get(to)?.unitProblem(name) !== undefined);
       return unit && `${unit}: ${controllers.get(to)?.unitProblem(unit)?.replace(`${unit}: `, "")}`;
     });
-    signal.throwIfAborted();
     const held = from.flatMap(({ machine, units }) => units.map(({ unit }) => ({ unit, machine })));
-    const running = held.filter(({ unit, machine }) => isRunning({ active: seenOn(machine, unit)?.active }));
+    const running = await runningUnits(context, held);
+    signal.throwIfAborted();
     if (outcome === "prepared") {
       const names = running.map(({ unit }) => unit);
       const unhealthy = running
@@ -192,6 +192,17 @@ export function createPlannedMoves(context: Leader): PlannedMoves {
     leave: ({ move }) => void endPreparation(move),
     end: () => over.abort(leadershipLost()),
   };
+}
+
+/** The units that run before a move, and therefore must run after it. */
+async function runningUnits<One extends { unit: string; machine: string }>(
+  context: Leader,
+  held: readonly One[],
+): Promise<One[]> {
+  await untilObserved(context, [...new Set(held.map(({ machine }) => machine))]);
+  return held.filter(({ unit, machine }) =>
+    isRunning({ active: context.controllers.get(machine)?.units?.of(unit).active }),
+  );
 }
 
 async function verifyMove(context: Leader, prepared: Prepared, waiting: Waiting): Promise<void> {

@@ -5,6 +5,7 @@ import { isGlobalLoadedOn } from "../schedule/constraint.ts";
 import { anyFeature, firstAnswer } from "../schedule/hooks.ts";
 import type { View } from "../schedule/view.ts";
 import { stopsBefore } from "../schedule/wanted.ts";
+import { isUnobserved } from "./decisions/situation.ts";
 import { statusOn } from "./decisions/status.ts";
 import type { MachineController } from "./machines/controller.ts";
 
@@ -63,11 +64,12 @@ export function createStartOrder(
   };
   const isLaunched = (unit: string) => view.state.units.get(unit)?.desired === "launched";
   /**
-   * Whether a unit is about to stop on the machine. It is not awaited if it is unobserved, fails to stop, or is required by a
+   * Whether a unit is about to stop on the machine. It is not awaited if it is unreachable, fails to stop, or is required by a
    * running unit.
    */
   const isStoppingOn = (machine: string, unit: string): boolean => {
     const seen = seenOn(machine, unit);
+    if (isUnobserved({ view, machines: controllers }, machine)) return !isLaunched(unit);
     if (isLaunched(unit) || seen === undefined || !isRunning(seen)) return false;
     if (controllers.get(machine)?.unitProblem(unit) !== undefined) return false;
     return wantedOn(view, machine, unit).kind !== "needed";

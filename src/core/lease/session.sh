@@ -1,6 +1,4 @@
-cluster=$1 epoch=$((10#$2)) seq=$((10#$3)) given_up=$4
 read -r boot </proc/sys/kernel/random/boot_id
-read -r machine </etc/machine-id
 
 process() {                                # pid $1: its parent and when it started; fails when it has ended
   local s=
@@ -21,7 +19,7 @@ cut() {                                    # ends the connections "pid:started .
   for x in $doomed; do below ${x%:*}; done
   for x in $doomed; do [ ${x%:*} != $$ ] && alive $x && kill -KILL ${x%:*}; done
   for x in $doomed; do
-    for ((i = 0; i < 100; i++)); do [ ${x%:*} != $$ ] && alive $x || continue 2; read -r -t 0.05 -u $quiet; done
+    for ((i = 0; i < 1000; i++)); do [ ${x%:*} != $$ ] && alive $x || continue 2; read -r -t 0.005 -u $quiet; done
     return 1
   done
 } 2>/dev/null
@@ -39,7 +37,17 @@ monitor=$parent title=
 for x in $carrier; do carriers+=" ${x%:*}"; done
 renice -n $NICE -p $$ $carriers >/dev/null 2>&1 # the lease depends on them, however busy the machine is
 
-mkdir -p $D/conn $D/placed $D/starting $D/started $D/mounts $D/outside $D/setups $D/copies $D/gated $D/ran 2>/dev/null && exec {lock}>>$D/lock || die write
+# A member that does not lead waits here. Nothing above may write a file, or read one that can change during this boot.
+echo prepared
+TMOUT='' read -r cluster epoch seq given_up || exit
+[[ "$cluster:$epoch:$seq:$given_up" =~ ^[A-Za-z0-9-]+:[0-9]+:[0-9]+:[A-Za-z0-9-]*$ ]] || die usage
+((${#cluster} <= 64 && ${#epoch} <= 15 && ${#seq} <= 15 && ${#given_up} <= 64)) || die usage # bash is slow to compile {1,64}
+epoch=$((10#$epoch)) seq=$((10#$seq))
+read -r machine </etc/machine-id
+
+directories=($D/{conn,placed,starting,started,mounts,outside,setups,copies,gated,ran})
+for f in "${directories[@]}"; do [ -d $f ] || mkdir -p "${directories[@]}" 2>/dev/null || die write; done
+exec {lock}>>$D/lock || die write
 flock -w 10 $lock || die lock
 if [ -e $D/epoch ]; then
   read -r c e s <$D/epoch && [[ "$e $s" =~ ^[0-9]{1,15}\ [0-9]{1,15}$ ]] || die write
@@ -49,21 +57,23 @@ fi
 if [ "$given_up" ]; then                   # that cluster must not have the machine back when a boot has emptied /run
   { mkdir -p $G && echo "$cluster" >$G/$given_up && sync -d $G/$given_up $G && rm -f $G/$cluster; } 2>/dev/null || die keep
 elif [ -e $G/$cluster ]; then read -r c <$G/$cluster; die cluster "$c"; fi
-{ echo "$cluster $epoch $seq" >$D/epoch.new && mv $D/epoch.new $D/epoch; } 2>/dev/null || die write
+if [ -e $D/epoch ]; then                   # without a fork: one write, padded to cover the earlier line
+  printf '%-*s\n' $((${#c} + ${#e} + ${#s} + 2)) "$cluster $epoch $seq" 1<>$D/epoch
+else echo "$cluster $epoch $seq" >$D/epoch.new && mv $D/epoch.new $D/epoch; fi 2>/dev/null || die write
 for f in $D/conn/*; do
   [ -e "$f" ] || continue
   read -r list <"$f"
   cut $list || die lock
-  rm -f "$f"
+  [ "$f" = $D/conn/latest ] || rm -f "$f"  # earlier releases have a file for each connection
 done
-echo "$carrier" >$D/conn/$$ || die write
+echo "$carrier" >$D/conn/latest || die write
 exec {lock}>&-
 
-leave() { rm -f $D/conn/$$; cut $carrier; } # no channel outlives its session
+leave() { cut $carrier; }                  # no channel outlives its session
 trap leave EXIT
 registered() {
   local c e s
-  { read -r c e s <$D/epoch; } 2>/dev/null && [ "$c $e $s" = "$cluster $epoch $seq" ] && [ -e $D/conn/$$ ]
+  { read -r c e s <$D/epoch; } 2>/dev/null && [ "$c $e $s" = "$cluster $epoch $seq" ] && [ -e $D/conn/latest ]
 }
 
 classes=("")                               # the default one, then each FailoverDelay= in seconds

@@ -4,12 +4,13 @@ import { commonScript } from "./common.ts";
 import { givenUpDirectory, restoreDirectory, unitDirectory } from "./paths.ts";
 
 /** The nice level of a connection that renews a lease. Only the guards have a higher priority. */
-export const sessionNice = -18;
+const sessionNice = -18;
 
 /**
- * The script of one SSH connection: `bash -c SCRIPT flotilla-session CLUSTER EPOCH SEQ [CLUSTER_GIVEN_UP]`.
+ * The script of one SSH connection: `bash -c SCRIPT flotilla-session`. It prints `prepared`, and waits for the line
+ * `CLUSTER EPOCH SEQ [CLUSTER_GIVEN_UP]`.
  *
- * It registers the connection and cuts off all earlier ones, lists what Flotilla has on the machine, then answers each line
+ * Then it registers the connection and cuts off all earlier ones, lists what Flotilla has on the machine, and answers each line
  * with one line: `renew BOOT_ID DEADLINE [DELAY HOLD]`, `clock`, `class SECONDS`, `gate UNIT GENERATION [MOUNTPOINT]`, `ungate UNIT`,
  * `starting UNIT GENERATION`, `started UNIT GENERATION`, `forget UNIT`, `outside UNIT WORD...` (see outsideNote), `setup UNIT`, `gone UNIT [killed]`.
  * `in SECONDS` before `gate`, `outside` or `setup` names the unit's delay class.
@@ -17,8 +18,5 @@ export const sessionNice = -18;
 export const sessionScript = `G=${givenUpDirectory} UNITS=${unitDirectory} RESTORE=${restoreDirectory} NICE=${sessionNice}
 PAUSE=${pauseMaxMs / 10} LONGEST_HOLD=${maintenanceMaxMs / 10}
 ${shellScript("core/lease/session-start.sh")}${commonScript}
-${shellScript("core/lease/session.sh")}`;
-
-/** The session's own checks of the machine, without the registration. It prints "hello", or "refused REASON". */
-export const sessionCheck = `set -- trial 0 0
-${shellScript("core/lease/session-start.sh")}echo hello`;
+{ # bash parses the whole block before it waits
+${shellScript("core/lease/session.sh")}}`;

@@ -3,15 +3,14 @@ import { limitConcurrency } from "../../util/concurrency.ts";
 import { FlotillaError } from "../../util/error.ts";
 import type { Log } from "../../util/log.ts";
 import { hooksOf } from "../feature.ts";
-import { sessionScript } from "../lease/session.ts";
 import { openBus } from "./dbus/bus.ts";
 import { type Files, guardedFiles, sudoFiles } from "./files/files.ts";
 import { sftpFiles } from "./files/sftp.ts";
+import { type PreparedConnection, prepareSession } from "./prepared-session.ts";
 import { findMountUsers } from "./probes/probe.ts";
 import { openSession, type Registration, type Session } from "./session.ts";
-import { loginFailure, openBusChannel, openCommand, openSftp, tailOf } from "./ssh/channel.ts";
+import { openBusChannel, openSftp } from "./ssh/channel.ts";
 import { dropKeys } from "./ssh/keys.ts";
-import { asRoot } from "./ssh/shell.ts";
 import type { Identity, Target } from "./ssh/ssh.ts";
 import { type Connection, connectLimitMs, connectSsh, pinnedHostKey } from "./ssh/ssh.ts";
 import { delayShutdown, type Shutdown, shutdownUnit, withSystemState } from "./systemd/shutdown.ts";
@@ -51,7 +50,7 @@ interface MachineOptions {
   readonly log: Log;
   readonly signal?: AbortSignal;
   /** An existing login; undefined: it logs in first. */
-  readonly login?: Connection | undefined;
+  readonly login?: PreparedConnection | undefined;
   /** Called as soon as the machine has accepted the registration, before the other channels open. */
   readonly onRegistered?: (registration: Registration) => Promise<void>;
   /** The minimum time limit for each answer, in milliseconds. */
@@ -73,8 +72,10 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
   const abort = () => life.end(new FlotillaError("aborted", "the connection attempt was aborted", { at }));
   signal?.addEventListener("abort", abort);
   try {
+    const prepared = login ?? (await prepareSession(connection));
+    const isNoisy = prepared.channel.login.isNoisy();
     // Registers first: that ends all older connections before this one sends anything else.
-    const { session, isNoisy } = await register(connection, options);
+    const session = await register(prepared, options);
     await life.during(options.onRegistered?.(session) ?? Promise.resolve());
     const bus = openBusChannel(connection);
     const [files, systemd, shutdown] = await Promise.all([
@@ -111,17 +112,12 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
 
 const isLost = (reason: FlotillaError | undefined): boolean => reason?.code.startsWith("machine-") === true;
 
-async function register(connection: Connection, options: MachineOptions) {
-  const { cluster, epoch, seq, givenUp } = options;
-  const words = [cluster, String(epoch), String(seq), ...(givenUp ? [givenUp] : [])];
-  const argv = asRoot(connection.user, ["bash", "-c", sessionScript, "flotilla-session", ...words]);
-  const channel = await openCommand(connection, argv);
-  try {
-    const session = await openSession(channel, { ...connection, stderr: tailOf(channel.stderr) });
-    return { session, isNoisy: channel.login.isNoisy() };
-  } catch (error) {
-    throw loginFailure(channel, connection) ?? error;
-  }
+function register(
+  prepared: PreparedConnection,
+  { cluster, epoch, seq, givenUp }: MachineOptions,
+): Promise<Session> {
+  prepared.channel.write(`${cluster} ${epoch} ${seq} ${givenUp ?? ""}\n`);
+  return openSession(prepared.channel, prepared);
 }
 
 /** SFTP has only its user's rights, so other users than root write through sudo. Without SFTP, commands write as well. */

@@ -105,10 +105,7 @@ export async function openSession(channel: Duplex, options: SessionOptions): Pro
     if (word !== "ok") throw new FlotillaError("session-bad-request", `${words.join(" ")}: ${word}`, { at });
   };
 
-  const ended = () =>
-    life.end(
-      new FlotillaError("session-ended", `the lease session ended: ${stderr() || "no error output"}`, { at }),
-    );
+  const ended = () => life.end(sessionEnded(at, stderr()));
   channel.on("error", ended).on("end", ended).on("close", ended);
   life.onEnd((reason) => {
     for (const request of [...unanswered.splice(0), ...waiting.splice(0)]) request.reject(reason);
@@ -156,6 +153,9 @@ export async function openSession(channel: Duplex, options: SessionOptions): Pro
     close: (reason = closedByUs(at)) => life.end(reason),
   };
 }
+
+export const sessionEnded = (at: string, stderr: string): FlotillaError =>
+  new FlotillaError("session-ended", `the lease session ended: ${stderr || "no error output"}`, { at });
 
 const inClass = (delayS: DelayClass) => (delayS === undefined ? [] : ["in", delayS]);
 

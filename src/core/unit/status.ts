@@ -5,6 +5,8 @@ const states = {
   "start-due": "pending",
   /** systemd has the job, and stops the previous process or starts the required units first. */
   queued: "starting",
+  /** A new leader has not read the state of its machine yet. */
+  unobserved: "pending",
   activating: "starting",
   deactivating: "starting",
   /** The first health check is under way. */
@@ -126,6 +128,7 @@ const phrases: Readonly<Record<StatusCode, string>> = {
   unplaced: "is not placed on any machine",
   "start-due": "has not started",
   queued: "is starting",
+  unobserved: "has not been observed yet",
   activating: "is activating",
   deactivating: "is deactivating",
   "first-check": "is active, but not healthy yet",

@@ -1,7 +1,7 @@
 import type { Decision } from "../../core/cluster/command.ts";
 import { callByAddress } from "../../core/cluster/machine-names.ts";
 import type { MachineRecord } from "../../core/cluster/state.ts";
-import type { Situation } from "../../core/leader/decisions/situation.ts";
+import { isUnobserved, type Situation } from "../../core/leader/decisions/situation.ts";
 import { type Checks, statusOn } from "../../core/leader/decisions/status.ts";
 import type { Verdict } from "../../core/leader/queue.ts";
 import type { MemberHealth } from "../../core/raft/consensus.ts";
@@ -128,6 +128,7 @@ export function slotObstacle(
 /** Describes a timer's job that a drain of the machine would abort. Backups do not count: a move makes its own. */
 export function runningJob({ view, machines }: Situation, { id }: MachineRecord): string | undefined {
   const { catalog, state } = view;
+  if (isUnobserved({ view, machines }, id)) return `machine ${id} is not connected`;
   const observed = machines.get(id)?.units;
   const job = [...(observed?.units() ?? [])].find((unit) => {
     const { active, sub = "" } = observed?.of(unit).state ?? {};

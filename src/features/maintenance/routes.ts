@@ -28,6 +28,7 @@ import { directoriesLeft, leftBehindField } from "../../api/views/machine.ts";
 import { isHolding } from "../../core/cluster/leases.ts";
 import { nameMachines } from "../../core/cluster/machine-names.ts";
 import type { MachineRecord } from "../../core/cluster/state.ts";
+import { untilObserved } from "../../core/leader/first-observation.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { lossesOfMove } from "../datasets/decisions/placement.ts";
@@ -78,6 +79,7 @@ const rebalanceRoutes = [
     handle: ({ leading, query: { max, acceptDataLoss }, signal }) =>
       afterOthers(async () => {
         const { view, controllers } = leading.leader;
+        await untilObserved(leading.leader);
         // The plan is for the state at this revision, even if the state changes while the plan is made.
         const now = revisionOf(leading);
         const isReady = ({ id }: { readonly id: string }) => controllers.get(id)?.phase === "ready";

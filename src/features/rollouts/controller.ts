@@ -2,6 +2,7 @@ import type { CommandOf } from "../../core/cluster/command.ts";
 import { placementNumberOf } from "../../core/cluster/placement-history.ts";
 import type { UnitRecord } from "../../core/cluster/state.ts";
 import type { LeaderContext } from "../../core/leader/context.ts";
+import { isUnobserved } from "../../core/leader/decisions/situation.ts";
 import { type Checks, statusOn } from "../../core/leader/decisions/status.ts";
 import type { ControllerHooks } from "../../core/leader/hooks.ts";
 import type { Leader } from "../../core/leader/leader.ts";
@@ -49,6 +50,8 @@ declare module "../../core/leader/leader.ts" {
 function findingOn(leader: LeaderContext & Checks, unit: string, machine: string | undefined): Finding {
   const { view, controllers } = leader;
   const status = statusOn({ view, machines: controllers }, unit, machine, leader);
+  if (isUnobserved({ view, machines: controllers }, machine))
+    return { ...statusWith("unobserved"), why: `the leader has not observed ${unit} yet` };
   if (status.code === "unreachable") return unreachable(leader, unit, machine ?? "");
   const address = view.state.machines.get(machine ?? "")?.address;
   const { load, active, sub } = controllers.get(machine ?? "")?.units?.of(unit).state ?? {};
@@ -73,7 +76,6 @@ function judgeUnit(leader: Leader, record: UnitRecord, records: readonly UnitRec
     const eligible = [...machines.values()].filter((machine) => isGlobalLoadedOn(view, name, machine));
     const all = eligible.map(({ id }) => findingOn(leader, name, id));
     const reached = all.filter(({ code }) => code !== "unreachable");
-    // A new leader may not have reached any of them yet.
     return reached.length > 0 ? reached : all;
   }
   const finding = findingOn(leader, name, placements.get(name)?.machine);
@@ -268,6 +270,7 @@ function judgeRequest(leader: Leader, records: readonly UnitRecord[], hosts: Hos
         ? machines.get(machine)?.status === "lost"
         : left && left.proof !== "stopped";
     if (isLost) return { ...unreachable(leader, unit, machine), isLost: true };
+    if (isUnobserved(leader.situation(), machine)) continue;
     if (!left && machines.has(machine) && !leader.controllers.get(machine)?.units)
       disconnected.push(unreachable(leader, unit, machine));
   }

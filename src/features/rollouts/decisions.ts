@@ -65,6 +65,8 @@ export function decideRollout(facts: RolloutFacts, rollout: Rollout): Advance | 
     return { progress: { phase: "failed", reason: "its units were destroyed" }, holdMs: 0 };
   const failure = phase === "updating" ? failureOf(facts, rollout) : undefined;
   if (failure !== undefined) return { progress: reversal(facts, rollout, failure), holdMs: 0 };
+  if (steps.some((each) => conditionsOf(facts, each).some((one) => one?.code === "unobserved")))
+    return undefined;
   if (!step) return { progress: conclusion(facts, rollout), holdMs: 0 };
   if (step.isSkipped && stage === "verifying")
     return { progress: { position: position + 1, stage: "draining" }, holdMs: 0 };

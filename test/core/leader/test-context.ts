@@ -3,6 +3,7 @@ import type { Command } from "../../../src/core/cluster/command.ts";
 import { type LeaderContext, silentMeter } from "../../../src/core/leader/context.ts";
 import type { MachineController } from "../../../src/core/leader/machines/controller.ts";
 import { createFirstRound } from "../../../src/core/leader/machines/lease.ts";
+import { createSetupQueue } from "../../../src/core/leader/machines/setup-queue.ts";
 import type { ClusterMember } from "../../../src/core/raft/consensus.ts";
 import { createView } from "../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../src/core/unit/unit.ts";
@@ -50,6 +51,7 @@ export function testContext(
       return answer;
     },
     confirm: async () => {},
+    setupQueue: createSetupQueue(clock, 0),
     firstRound: createFirstRound(clock, [], 0),
     connect: () => Promise.reject(new Error("not in this test")),
     reach: async () => new Map(),

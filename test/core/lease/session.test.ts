@@ -5,6 +5,7 @@ import {
   existsSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   rmSync,
   writeFileSync,
@@ -31,23 +32,32 @@ const open: ChildProcess[] = [];
 
 interface Session {
   readonly child: ChildProcess;
+  readonly prepared: Promise<string>;
   next(): Promise<string>;
   ask(line: string): Promise<string>;
   hello(): Promise<string[]>;
 }
 
-function connect(...args: readonly string[]): Session {
-  const child = spawn(sshd, ["-c", 'bash -c "$0" flotilla-session "$@"; exit 0', script, ...args]);
+function connect(...words: readonly string[]): Session {
+  const session = prepare();
+  session.child.stdin?.write(`${words.join(" ")}\n`);
+  return session;
+}
+
+function prepare(): Session {
+  const child = spawn(sshd, ["-c", 'bash -c "$0" flotilla-session; exit 0', script]);
   open.push(child);
   child.stdin.on("error", () => {});
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
-  const next = async () => {
+  const read = async () => {
     const late = new Promise<never>((_, reject) =>
       setTimeout(reject, limitMs, new Error("no answer")).unref(),
     );
     const { value, done } = await Promise.race([lines.next(), late]);
     return done ? "ended" : String(value);
   };
+  const prepared = read();
+  const next = () => prepared.then(read);
   const ask = (line: string) => {
     child.stdin.write(`${line}\n`);
     return next();
@@ -57,7 +67,7 @@ function connect(...args: readonly string[]): Session {
     for (let line = ""; line !== "end" && line !== "ended"; ) got.push((line = await next()));
     return got;
   };
-  return { child, next, ask, hello };
+  return { child, prepared, next, ask, hello };
 }
 
 /** The answer without its clock, which must be one. */
@@ -122,6 +132,29 @@ test("lists what is ours on the machine, then answers line by line", async () =>
   // While no lease is valid a fence may be under way, and what it takes away is listed: it still counts as one to come.
   writeFileSync(`${run}/valid`, "");
   assert.ok((await connect("c1", "7", "3").hello()).includes("fenced 0"));
+});
+
+test("a prepared session writes nothing, and ends with its input", async () => {
+  const session = prepare();
+  assert.is(await session.prepared, "prepared");
+  session.child.stdin?.end();
+  assert.is(await session.next(), "ended");
+  assert.equal(readdirSync(run), []);
+});
+
+test("a prepared session outlives other registrations, and sees the machine as it is when it registers", async () => {
+  const [newer, older, unregistered] = [prepare(), prepare(), prepare()];
+  await Promise.all([newer.prepared, older.prepared]);
+  const leader = connect("c1", "7", "1");
+  await leader.hello();
+  assert.is(await answer(leader, "gate a.service 3"), "ok");
+  assert.is(await older.ask("c1 6 9"), "refused epoch 7 1");
+  assert.is(await unregistered.ask(`renew ${boot()} ${uptimeCs() + 300}`), "refused usage");
+  const [, beforeCs] = (await leader.ask("clock")).split(" ");
+  const [, readingCs] = (await newer.ask("c1 8 1")).split(" ");
+  assert.ok(Number(readingCs) >= Number(beforeCs));
+  assert.ok((await newer.hello()).includes("gate a.service 3"));
+  assert.is(await leader.next(), "ended");
 });
 
 test("a snapshot that was asked for on a machine is forgotten there when its restore unit leaves", async () => {
@@ -303,7 +336,7 @@ test("lower epochs and other clusters are refused; a higher one cuts the connect
 test("a cluster that names the one it takes the machine from is let in", async () => {
   await connect("c1", "90", "1").hello();
   assert.is((await connect("c2", "1", "1", "c1").hello()).at(-1), "end");
-  assert.is(readFileSync(`${run}/epoch`, "utf8"), "c2 1 1\n");
+  assert.is(readFileSync(`${run}/epoch`, "utf8").trim(), "c2 1 1");
   assert.is(await connect("c1", "91", "1").next(), "refused cluster c2");
 });
 
@@ -374,9 +407,11 @@ test("when somebody deletes the directory, the connection ends by itself", async
 
 for (const title of ["sshd: ops [priv]", "sshd-session: ops [postauth]"])
   test(`the monitor "${title}" is recorded as part of the connection`, async () => {
-    const session = [sshd, "-c", 'bash -c "$0" flotilla-session c1 7 1; exit 0', script];
+    const session = [sshd, "-c", 'bash -c "$0" flotilla-session; exit 0', script];
     const monitor = spawn("bash", ["-c", '"$@"; exit 0', "monitor", ...session], { argv0: title });
     open.push(monitor);
+    await once(monitor.stdout, "data");
+    monitor.stdin.write("c1 7 1\n");
     await once(monitor.stdout, "data");
     const recorded = execFileSync("sh", ["-c", 'cat "$0"/conn/*', run], { encoding: "utf8" });
     assert.match(recorded, ` ${monitor.pid}:`);

@@ -176,7 +176,7 @@ export const attacksOnLease: readonly Attack[] = [
           defaultLease.stopBoundMs + 400,
         ),
         claim("the session ends by itself", closed !== undefined),
-        claim("the epoch is not forgotten", /^attacked \d+ 1\n$/.test(epoch)),
+        claim("the epoch is not forgotten", /^attacked \d+ 1 *\n$/.test(epoch)),
       ];
     },
   },

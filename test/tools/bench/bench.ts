@@ -12,6 +12,8 @@ export interface Bench {
 
 /** What a measurement gets. */
 export interface Bed {
+  /** The value of --machines. */
+  readonly machines?: number | undefined;
   readonly runs: number;
   readonly report: Report;
   /** Whether to say where the time is spent, too. */

@@ -1,14 +1,15 @@
 import { spawn } from "node:child_process";
 import { availableParallelism } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
+import { defaultLease } from "../../../src/core/lease/bound.ts";
 import { type Cluster, unitFile } from "../rig/cluster.ts";
 import type { Machine } from "../rig/rig.ts";
 import type { Bed, Bench } from "./bench.ts";
 import { untilRenewed, watchFencing } from "./lease-watch.ts";
-import { allReady } from "./site.ts";
+import { allReady, until } from "./site.ts";
 
 /** Members reopen their standby logins one at a time. Without this pause for each, a run would also measure the run before it. */
-const LOGIN_MS = 600;
+const LOGIN_MS = 400;
 
 /** How the leader is lost, and whether its machine stays healthy. */
 const losses = {
@@ -40,11 +41,14 @@ export const election: Bench = {
 
 export async function measureLeaderChanges(
   cluster: Cluster,
-  { runs, report, say }: Bed,
+  { runs: cuts, report, say }: Bed,
   condition: string,
+  /** The number of runs in which the leader keeps its power. */
+  sparedRuns: number = cuts,
 ): Promise<void> {
   for (const [name, { spared, lose }] of Object.entries(losses)) {
-    const [registered, renewed, left]: number[][] = [[], [], []];
+    const runs = spared ? sparedRuns : cuts;
+    const [registered, renewed, left, ready]: number[][] = [[], [], [], []];
     let fenced = 0;
     for (let run = 1; run <= runs; run++) {
       await allReady(cluster);
@@ -59,15 +63,28 @@ export async function measureLeaderChanges(
       registered?.push(...first.map(({ registeredAtMs }) => registeredAtMs - startMs));
       renewed?.push(...first.map(({ renewedAtMs }) => renewedAtMs - startMs));
       left?.push(...first.map(({ leftMs }) => leftMs));
+      // The rest of a new leader's work must not cost a lease either.
+      await until("the healthy machines are ready", async () => {
+        const { machines } = await cluster
+          .client(cluster.rig.machines.find((one) => one !== leader))
+          .machines()
+          .catch(() => ({ machines: [] }));
+        return machines.filter(({ status }) => status === "ready").length >= healthy.length;
+      });
+      ready?.push(performance.now() - startMs);
+      await sleep(defaultLease.ttlMs);
       fenced += fencings.filter((hasFenced) => hasFenced()).length;
       const least = Math.min(...first.map(({ leftMs }) => leftMs));
-      say(`${run}/${runs}: ${name}${condition}: ${Math.round(least)} ms left at least`);
+      say(
+        `${run}/${runs}: ${name}${condition}: ${Math.round(least)} ms left at least, ${fenced} fenced so far`,
+      );
       if (!leader.isRunning()) await leader.boot();
     }
     const what = `${name}${condition}`;
     report(`${what}: until a machine knows the new leader`, "ms", registered ?? []);
     report(`${what}: until its lease is renewed`, "ms", renewed ?? []);
     report(`${what}: lease left`, "ms", left ?? []);
+    report(`${what}: until all machines are ready`, "ms", ready ?? []);
     report(`${what}: healthy machines fenced`, "", [fenced]);
   }
 }

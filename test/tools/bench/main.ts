@@ -72,7 +72,7 @@ const USAGE = `usage: just bench [NAME...] [--runs N] [--machines N] [--json] [-
        just bench --record [WORD...]
 Runs benchmarks and prints their figures. Most need root.
   --runs N      number of runs of each benchmark
-  --machines N  size of the cluster (default: 3)
+  --machines N  size of the cluster (default: 3, or 30 for scale)
   --json        print each figure as a line of JSON
   --parts       also print the phases of a measurement
   --record      regenerate the figures of docs/reference/benchmarks.md, or of its commands that contain a WORD
@@ -82,7 +82,7 @@ const { values: options, positionals } = parseCommandLine(USAGE, {
   allowPositionals: true,
   options: {
     runs: { type: "string" },
-    machines: { type: "string", default: "3" },
+    machines: { type: "string" },
     json: { type: "boolean", default: false },
     parts: { type: "boolean", default: false },
     record: { type: "boolean", default: false },
@@ -106,7 +106,7 @@ function chosen(name: "runs" | "machines"): number | undefined {
 async function measure(names: readonly string[]): Promise<void> {
   let site: Promise<Cluster> | undefined;
   const runs = chosen("runs");
-  const machines = chosen("machines") ?? 3;
+  const machines = chosen("machines");
   for (const name of names) {
     const bench = benches[name] ?? parts[name];
     if (!bench) fail(`there is no ${name}: ${[...Object.keys(benches), ...Object.keys(parts)].join(" ")}`);
@@ -120,10 +120,11 @@ async function measure(names: readonly string[]): Promise<void> {
     const figures: Figure[] = [];
     await bench.measure({
       runs: runs ?? bench.runs,
+      machines,
       say,
       isInParts: options.parts,
       report: (...measured) => figures.push(figureOf(...measured)),
-      cluster: () => (site ??= openSite(say, machines)),
+      cluster: () => (site ??= openSite(say, machines ?? 3)),
     });
     if (options.json) for (const figure of figures) console.log(JSON.stringify(figure));
     else console.log(`${formatFigures(figures)}\n`);

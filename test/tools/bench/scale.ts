@@ -9,7 +9,7 @@ import { memory } from "./memory.ts";
 import { allReady, writeUnit } from "./site.ts";
 
 const MACHINES = 30;
-const IDLE_MS = 20_000;
+const IDLE_MS = 10_000;
 const SERVICE = "[Service]\nExecStart=/bin/sleep infinity\n[X-Flotilla]\nExclusive=yes\n";
 
 /** The share of one core that each machine uses as a whole, in percent. */
@@ -35,12 +35,12 @@ async function measureIdle(cluster: Cluster, { report }: Bed): Promise<void> {
   report("memory of the leader's flotillad", "MB", [await memory(leader, "VmRSS")]);
 }
 
-/** Thirty machines, each with an exclusive unit and therefore a lease. */
+/** Thirty machines, each with an exclusive unit and therefore a lease. Each run cuts the power of the leader. */
 export const scale: Bench = {
-  runs: 3,
+  runs: 10,
   needsMachines: true,
   measure: async (bed) => {
-    const rig = await openRig({ name: "bench-scale", machines: MACHINES, say: bed.say });
+    const rig = await openRig({ name: "bench-scale", machines: bed.machines ?? MACHINES, say: bed.say });
     bed.report("idle CPU of a machine before bootstrap", "%", await cpuShares(rig.machines));
     const startMs = performance.now();
     const cluster = await bootstrapCluster(rig);
@@ -49,7 +49,7 @@ export const scale: Bench = {
     await cluster.expect("submit", writeUnit(cluster, "idle@.service", SERVICE));
     await cluster.expect("start", ...rig.machines.map(({ name }) => `idle@${name}.service`));
     await measureIdle(cluster, bed);
-    await measureLeaderChanges(cluster, bed, "");
+    await measureLeaderChanges(cluster, bed, "", 1);
     await rig.down();
   },
 };

@@ -84,16 +84,28 @@ export function setFrozen(machine: string, isFrozen: boolean): void {
  * has none for memory in its machines, so that their systemd cannot do it.
  */
 export function limitMemory(machine: string, unit: string, bytes: number): void {
+  // Instances and exclusive units are in slices of their own.
+  const [cgroup] = findCgroups(`${v2Root}/${machine}/payload`, unit);
+  if (cgroup === undefined) throw new Error(`${unit} does not run on ${machine}`);
   if (isUnified) {
-    writeFileSync(`${ROOT}/${machine}/payload/system.slice/${unit}/memory.max`, String(bytes));
+    writeFileSync(`${cgroup}/memory.max`, String(bytes));
     return;
   }
-  const limited = `${ROOT}/memory/${machine}/limited`;
-  mkdirSync(limited);
+  const limited = `${ROOT}/memory/${machine}/limited-${unit}`;
+  mkdirSync(limited, { recursive: true });
   writeFileSync(`${limited}/memory.limit_in_bytes`, String(bytes));
-  const processes = readFileSync(`${v2Root}/${machine}/payload/system.slice/${unit}/cgroup.procs`, "utf8");
+  const processes = readFileSync(`${cgroup}/cgroup.procs`, "utf8");
   for (const pid of processes.trim().split("\n")) writeFileSync(`${limited}/cgroup.procs`, pid);
 }
+
+const findCgroups = (slice: string, unit: string): string[] =>
+  readdirSync(slice).flatMap((name) =>
+    name === unit
+      ? [`${slice}/${name}`]
+      : name.endsWith(".slice")
+        ? findCgroups(`${slice}/${name}`, unit)
+        : [],
+  );
 
 function removeTree(directory: string): void {
   for (const entry of readdirSync(directory, { withFileTypes: true })) {

@@ -5,7 +5,7 @@ import { wantedOn } from "../../reconcile/wanted.ts";
 import { firstAnswer } from "../../schedule/hooks.ts";
 import type { View } from "../../schedule/view.ts";
 import type { Verdict } from "../queue.ts";
-import type { Situation } from "./situation.ts";
+import { isUnobserved, type Situation } from "./situation.ts";
 
 /**
  * How long a unit may fail to stop before its planned move is cancelled, in milliseconds. The time counts from the first failure:
@@ -53,7 +53,7 @@ function stayingWith({ state, catalog }: View, unit: string, machine: string): s
  * is busy, or the final backup fails. A service that is stopping is limited only by its TimeoutStopSec=.
  */
 export function decideShutdown({ view, machines }: Situation, id: string): Verdict<"proceed"> {
-  if (view.state.machines.get(id)?.status !== "draining") return {};
+  if (view.state.machines.get(id)?.status !== "draining" || isUnobserved({ view, machines }, id)) return {};
   const placed = [...view.placedOn(id)];
   const isStopping = (unit: string): boolean =>
     unit.endsWith(".service") && machines.get(id)?.units?.of(unit).active === "deactivating";

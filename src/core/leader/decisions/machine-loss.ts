@@ -9,6 +9,7 @@ import type { Registration } from "../../machine/link.ts";
 import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
 import { failoverDelayMs, isExclusive, localData } from "../../schedule/exclusive.ts";
 import type { View } from "../../schedule/view.ts";
+import { setupWaitMsMax } from "../machines/setup-queue.ts";
 import type { Verdict } from "../queue.ts";
 import type { ObservedMachine, Situation } from "./situation.ts";
 
@@ -118,7 +119,7 @@ function freeAtMs(now: Situation, machine: MachineRecord, bound: Bound, unit: st
 const contactEndsMs = ({ view }: Situation, { obeysSinceMs, keptSinceMs }: ObservedMachine): number =>
   obeysSinceMs === undefined
     ? keptSinceMs + view.state.lease.ttlMs * FIRST_CONTACT_PER_TTL
-    : obeysSinceMs + READY_MS_MAX;
+    : obeysSinceMs + setupWaitMsMax(view.state.machines.size) + READY_MS_MAX;
 
 function decideSuspicion(now: Situation, seen: ObservedMachine): Verdict<TakeoverTask> {
   const { nowMs } = now;

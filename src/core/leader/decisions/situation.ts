@@ -1,3 +1,4 @@
+import { isObeying } from "../../cluster/machines.ts";
 import type { MachineRecord } from "../../cluster/state.ts";
 import type { ClockErrors } from "../../lease/bound.ts";
 import type { Inventory } from "../../machine/link.ts";
@@ -43,4 +44,20 @@ export interface ObservedMachine {
   unitProblem(unit: string): string | undefined;
   /** The code of that problem's cause, such as `data-elsewhere`, if a required unit has reported one. */
   unitProblemCode(unit: string): string | undefined;
+}
+
+/**
+ * Whether a new leader has yet to read the units of a machine that is presumed to work. They are neither down nor unreachable, so
+ * a decision that depends on them must wait. Controllers are notified of these units when the machine is ready or away.
+ */
+export function isUnobserved(
+  { view, machines }: Pick<Situation, "view" | "machines">,
+  id: string | undefined,
+): boolean {
+  const [machine, seen] = [view.state.machines.get(id ?? ""), machines.get(id ?? "")];
+  return (
+    machine !== undefined &&
+    seen?.phase === "connecting" &&
+    (isObeying(machine) || seen.obeysSinceMs !== undefined)
+  );
 }

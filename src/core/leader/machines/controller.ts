@@ -78,6 +78,17 @@ const initialObservation = (keptSinceMs: number): Observation => ({
   link: undefined,
 });
 
+const readyObservation = (link: MachineLink, units: ObservedUnits): Partial<Observation> => ({
+  phase: "ready",
+  problem: undefined,
+  link,
+  units,
+});
+
+/** The units whose status changes when the machine goes away. */
+const affectedUnits = (view: View, { machine, phase, units }: MachineController): string[] =>
+  phase === "connecting" ? [...view.placedOn(machine), ...view.catalog.globals] : [...(units?.units() ?? [])];
+
 /**
  * After a restore, a machine of the old cluster must be adopted first. It may accept this cluster after one reboot, and return to
  * the old one after the next.
@@ -110,6 +121,7 @@ export function createMachineController(
   const over = new AbortController();
   const lease = createMachineLease(machineId, context);
   const seen = initialObservation(clock.now());
+  const turn = context.setupQueue();
   /** The current connection, ready or not. */
   let link: MachineLink | undefined;
   let control: UnitControl | undefined;
@@ -145,49 +157,49 @@ export function createMachineController(
   };
   const onRegistered = (to: Registration): Promise<void> => {
     seen.obeysSinceMs = clock.now();
-    return renewAtOnce(context, machineId, to, renewOver);
+    return renewAtOnce(context, machineId, to, renewOver, turn.wait);
   };
   const renewOver = (to: Registration): void => {
     lease.use(to);
     events.onRenewable(controller);
   };
   const becomeReady = (prepared: UnitControl, to: MachineLink): void => {
+    turn.leave();
     control = prepared;
-    const ready: Partial<Observation> = { phase: "ready", problem: undefined, link: to };
-    Object.assign(seen, ready, { units: prepared.observedUnits });
+    Object.assign(seen, readyObservation(to, prepared.observedUnits));
     renewOver(to.registration);
     lease.guarded();
     log("info", "ready", { machine: machineId });
-    const connected = { context, machineId, link: to, observedUnits: prepared.observedUnits };
-    for (const hooks of hooksOf("scripts")) hooks.onReady?.(connected, controller);
-    const units = unitsOf(view, machineId, prepared.observedUnits);
-    for (const unit of units) prepared.queue.settle(unit);
+    const units = beginUnitWork({ context, machineId, link: to, ...prepared }, controller);
     checkSuspicion();
     context.observed(units);
   };
   const becomeAway = (): void => {
     seen.obeysSinceMs = undefined;
     context.firstRound.done(machineId);
+    turn.leave();
     lease.use(undefined);
     link?.close();
     control?.queue.end();
-    const units = [...(control?.observedUnits.units() ?? [])];
+    const units = over.signal.aborted && !control ? [] : affectedUnits(view, controller);
     link = control = seen.link = seen.units = seen.capacity = undefined;
     seen.phase = "away";
     context.observed(units);
     const report = () => seen.obeysSinceMs !== undefined || over.signal.aborted || events.onAway(machineId);
-    if (clock.now() < seen.toleratedUntilMs) clock.after(seen.toleratedUntilMs - clock.now(), report);
-    else report();
+    notBefore(clock, seen.toleratedUntilMs, report);
   };
 
-  const checkSuspicion = () => seen.phase === "ready" && withdrawSuspicion(context, machineId, link);
+  // A failover to this machine does not wait for the setup of others.
+  const skipQueueFor = (unit: string) => view.placedOn(machineId).has(unit) && turn.leave();
+  const checkSuspicion = () =>
+    control ? withdrawSuspicion(context, machineId, link) : isUp(view, machineId) || turn.leave();
 
   queueMicrotask(() => void maintainConnection());
   const controller: MachineController = Object.assign(seen, {
     machine: machineId,
     lease,
     checkSuspicion,
-    settle: (unit: string) => control?.queue.settle(unit),
+    settle: (unit: string) => (control ? control.queue.settle(unit) : skipQueueFor(unit)),
     hurry: (unit: string) => control?.queue.hurry(unit),
     unitProblem: (unit: string) => control?.queue.problem(unit),
     unitProblemCode: (unit: string) => control?.queue.problemCode(unit),
@@ -200,6 +212,20 @@ export function createMachineController(
     },
   });
   return controller;
+}
+
+function notBefore(clock: Clock, atMs: number, work: () => void): void {
+  if (clock.now() < atMs) clock.after(atMs - clock.now(), work);
+  else work();
+}
+
+/** Tells the features that the machine is ready, and reconciles its units. Returns these units. */
+function beginUnitWork(connected: ConnectedMachine, controller: MachineController): Set<string> {
+  const { context, machineId, observedUnits } = connected;
+  for (const hooks of hooksOf("scripts")) hooks.onReady?.(connected, controller);
+  const units = unitsOf(context.view, machineId, observedUnits);
+  for (const unit of units) controller.settle(unit);
+  return units;
 }
 
 /** Returns a function that creates or ends the controllers of machines, to match the state. */
@@ -230,11 +256,16 @@ async function renewAtOnce(
   machineId: string,
   to: Registration,
   renewOver: (to: Registration) => void,
+  waitForTurn: () => Promise<void>,
 ): Promise<void> {
   if (!runsOnlyAssignedUnits(view, machineId, to.inventory)) return firstRound.done(machineId);
   renewOver(to);
   await firstRound.over;
+  // A suspect machine is not renewed before its setup, and one that shuts down has no time to wait.
+  if (isUp(view, machineId)) await waitForTurn();
 }
+
+const isUp = ({ state }: View, machine: string): boolean => state.machines.get(machine)?.status === "up";
 
 /** Closes the connection if the machine takes too long. If its systemd hangs, no D-Bus call is answered. */
 function withSetupLimit<T>(settingUp: Promise<T>, link: MachineLink, at: string, clock: Clock): Promise<T> {

@@ -165,7 +165,7 @@ export function createMachineLease(machineId: string, context: LeaderContext): M
       to.close(new FlotillaError(code, message, { at: machineId }));
       return false;
     };
-    const late = () => end("machine-silent", `no response for ${silenceMs} ms`);
+    const late = () => end("machine-silent", `no response for ${Math.round(silenceMs)} ms`);
     // If this process was held up, the answer may have arrived unread. It is read before the second timer.
     let cancel = clock.after(silenceMs, () => {
       cancel = clock.after(0, late);

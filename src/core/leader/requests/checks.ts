@@ -18,6 +18,7 @@ import { wholeText } from "../../unit/attachment.ts";
 import { hasLine } from "../../unit/file.ts";
 import { refuseUnplaceable } from "../../unit/name.ts";
 import type { Unit } from "../../unit/unit.ts";
+import { untilObserved } from "../first-observation.ts";
 import type { Leader } from "../leader.ts";
 import { type GivenUnit, isChange, mapInTurns, readGiven } from "./given-unit.ts";
 
@@ -251,10 +252,9 @@ function refuseNew(
  * them does not block the change: a definition that fails to start is still rolled back.
  * @throws FlotillaError `unit-file-invalid`
  */
-export async function refuseUnloadable(
-  { view, controllers, log }: Leader,
-  given: readonly GivenUnit[],
-): Promise<void> {
+export async function refuseUnloadable(leader: Leader, given: readonly GivenUnit[]): Promise<void> {
+  const { view, controllers, log } = leader;
+  await untilObserved(leader);
   const byMachine = new Map<string, Unit[]>();
   await mapInTurns(given, (file) => {
     const { name } = file;

@@ -1,5 +1,6 @@
 import { hooksOf } from "../../feature.ts";
 import { requestCancelled } from "../clients.ts";
+import { untilObserved } from "../first-observation.ts";
 import type { Leader } from "../leader.ts";
 import { type Moved, moveGroup } from "../planned-moves.ts";
 import { resultOf } from "../propose.ts";
@@ -87,6 +88,7 @@ function beginMove(
   };
   const run = async (): Promise<Moved> => {
     await Promise.allSettled(obsolete.map((other) => other.cancel()));
+    await untilObserved(leader);
     // A storage that has gone missing should be noticed before anything stops.
     for (const { refresh } of hooksOf("requests")) if (refresh) await refresh(leader, request.unit);
     const order = { ...request, reason: "requested by an operator", isNamed: true, signal };

@@ -11,6 +11,7 @@ import type { View } from "../../schedule/view.ts";
 import { destroyCommand, orphans, withParts, withUsers } from "../../schedule/wanted.ts";
 import { isPart } from "../../unit/unit.ts";
 import { heldOn } from "../decisions/machine-loss.ts";
+import { untilObserved } from "../first-observation.ts";
 import type { Leader } from "../leader.ts";
 import { resultOf } from "../propose.ts";
 import { checkUnit, refuseTakenPorts, refuseTakenPortsOn, refuseUnloadable } from "./checks.ts";
@@ -63,6 +64,11 @@ function requestsOnUnits(context: RequestContext) {
       return requestSubmission(context, given, options, key);
     },
     desire: async (names: readonly string[], desired: Desired, key: string): Promise<void> => {
+      if (desired === "launched")
+        await untilObserved(
+          leader,
+          names.flatMap((name) => view.homeOf(name) ?? []),
+        );
       await refreshUnplaced(leader, names, desired);
       return inTurn(async () => {
         refuseParts(view, names);
@@ -88,6 +94,7 @@ export async function requestSubmission(
   key: string,
 ): Promise<readonly Submitted[]> {
   const { view } = leader;
+  await untilObserved(leader);
   if (options.replace) await refuseUnloadable(leader, given);
   for (const { beforeSubmit } of hooksOf("requests")) if (beforeSubmit) await beforeSubmit(leader, given);
   const names = given.map(({ name }) => name);

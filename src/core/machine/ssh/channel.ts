@@ -19,7 +19,7 @@ const turnLimitMs = 5_000;
 const turnTryMs = 50;
 
 /** The channel of a command. Its streams carry only the command's own output. */
-type CommandChannel = ClientChannel & { readonly login: LoginOutput };
+export type CommandChannel = ClientChannel & { readonly login: LoginOutput };
 
 /** Starts a command; its channel carries stdin and stdout. Rejects with "channel-refused", "timeout" or the connection's end. */
 export async function openCommand(connection: Connection, argv: readonly string[]): Promise<CommandChannel> {
@@ -50,8 +50,7 @@ export async function openCommand(connection: Connection, argv: readonly string[
 export function loginFailure({ login }: CommandChannel, connection: Connection): FlotillaError | undefined {
   if (login.hasStarted()) return undefined;
   const { at, life } = connection;
-  // The lease session ends the connection when its channel ends, but the login is then the cause.
-  if (life.reason && life.reason.code !== "session-ended") return life.reason;
+  if (life.reason) return life.reason;
   const hint = "check the SSH user's password expiry, login shell and shell startup files";
   const message = `the login shell exits or hangs before it runs a command: ${login.text() || "no output"}`;
   return new FlotillaError("login-failed", message, { at, hint });
@@ -147,10 +146,14 @@ export async function openBusChannel(connection: Connection): Promise<Duplex | C
 /** Longer than any line of the session: a path of 4,096 bytes and its unit. */
 export const lineBytesMax = 8_192;
 
-/** Calls `onLine` for each line without its end, and `onTooLong` once instead of buffering without limit. */
-export function readLines(stream: Readable, onLine: (line: string) => void, onTooLong: () => void): void {
+/** Calls `onLine` for each line without its end, and `onTooLong` once instead of buffering without limit. Returns a function that stops. */
+export function readLines(
+  stream: Readable,
+  onLine: (line: string) => void,
+  onTooLong: () => void,
+): () => void {
   let rest: Buffer = Buffer.alloc(0);
-  stream.on("data", (chunk: Buffer) => {
+  const onData = (chunk: Buffer): void => {
     rest = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
     for (let end = rest.indexOf(10); end >= 0 && end <= lineBytesMax; end = rest.indexOf(10)) {
       onLine(rest.toString("utf8", 0, end));
@@ -159,5 +162,7 @@ export function readLines(stream: Readable, onLine: (line: string) => void, onTo
     if (rest.length <= lineBytesMax) return;
     rest = Buffer.alloc(0);
     onTooLong();
-  });
+  };
+  stream.on("data", onData);
+  return () => void stream.off("data", onData);
 }

@@ -1,12 +1,9 @@
 import { type Clock, systemClock } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import type { Log } from "../../../util/log.ts";
-import { shellScript } from "../../../util/shell-script.ts";
 import type { Replica } from "../../cluster/apply.ts";
 import type { MachineRecord } from "../../cluster/state.ts";
-import { sessionCheck, sessionNice } from "../../lease/session.ts";
-import { malformedLine, refusal } from "../probes/inventory.ts";
-import { runScript } from "../script.ts";
+import { type PreparedConnection, prepareSession } from "../prepared-session.ts";
 import type { Budget } from "./budget.ts";
 import { openCommand, sessionsMin } from "./channel.ts";
 import type { Identity, Target } from "./ssh.ts";
@@ -24,7 +21,7 @@ export interface Logins {
   /** Keeps a login at each of these machines, and at no other. */
   keep(machines: readonly Machine[]): void;
   /** Gives a login to the leader; undefined: there is none. */
-  take(machine: Target): Connection | undefined;
+  take(machine: Target): PreparedConnection | undefined;
   /** Why new logins fail, by machine ID. Only for machines that are up. */
   failures(): Record<string, string>;
 }
@@ -44,7 +41,7 @@ const FAILURES_REPORTED = 2;
 
 interface Entry {
   machine: Machine;
-  connection?: Connection | undefined;
+  connection?: PreparedConnection | undefined;
   /** When the next login is due. Infinite while one is under way. */
   dueMs: number;
   failure?: { readonly count: number; readonly reason: string } | undefined;
@@ -160,11 +157,10 @@ const leave = (connection: Connection | undefined): void =>
 const keyOf = ({ address, port, user, hostKey }: Target): string => [address, port, user, hostKey].join(" ");
 
 /** Connects early, for a later leader. Rejects if a leader could not use the connection. */
-async function connectAhead(...how: Parameters<typeof connectSsh>): Promise<Connection> {
+async function connectAhead(...how: Parameters<typeof connectSsh>): Promise<PreparedConnection> {
   const connection = await connectSsh(...how);
   try {
-    await prepareLogin(connection);
-    return connection;
+    return await prepareLogin(connection);
   } catch (error) {
     leave(connection);
     throw error;
@@ -185,32 +181,13 @@ export function keepLogins(
   return logins;
 }
 
-const LIMIT_MS = 10_000;
-
-/** On a busy machine it would be too late to raise sshd's priority only when registering. Without renice it stays as it is. */
-const raisePriority = shellScript("core/machine/ssh/renice-sshd.sh", { SESSION_NICE: sessionNice });
-
-/**
- * Tries what a leader needs of a new connection: enough sessions, the login shell, sudo, and the start of the lease session.
- * It does not register (lease.md, rule 8). Rejects with the cause.
- */
-export async function prepareLogin(connection: Connection): Promise<void> {
-  const { at, user } = connection;
+/** Starts the lease session, and checks that sshd allows the other sessions that a leader needs. Rejects with the cause. */
+export async function prepareLogin(connection: Connection): Promise<PreparedConnection> {
   // In place of the sessions that a leader holds. cat ends with its input.
   const held = await Promise.all(
     Array.from({ length: sessionsMin - 1 }, () => openCommand(connection, ["cat"])),
   );
-  const text = `(${raisePriority})\n${sessionCheck}`;
-  const { exitCode, stdout, stderr } = await runScript(connection, {
-    shell: "bash",
-    text,
-    limitMs: LIMIT_MS,
-  });
+  const prepared = await prepareSession(connection);
   for (const channel of held) channel.end().resume();
-  if (stdout.startsWith("refused")) throw refusal(stdout.trim(), at);
-  if (exitCode !== 0) {
-    const reason = stderr.replaceAll("\n", "; ") || `exit status ${exitCode}`;
-    throw new FlotillaError("login-failed", `user ${user} cannot run bash as root: ${reason}`, { at });
-  }
-  if (stdout !== "hello\n") throw malformedLine(stdout.trim());
+  return prepared;
 }

@@ -5,6 +5,7 @@ import { supports } from "../../../core/format.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import { startingPeer } from "../../../core/leader/decisions/slow-starts.ts";
 import { type Checks, servingStatusOn, statusOn } from "../../../core/leader/decisions/status.ts";
+import { setupWaitMsMax } from "../../../core/leader/machines/setup-queue.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
 import { groupFilter } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
@@ -351,7 +352,8 @@ export function decideRemedy(now: Situation, unit: string): Recovery {
   const placement = recoverablePlacement(now, unit);
   if (!placement) return {};
   if (remedy === "move" && view.state.maintenance) return afterMaintenance;
-  const recheckedMs = (machines.get(placement.machine)?.obeysSinceMs ?? 0) + RECHECK_MS;
+  const recheckedMs =
+    (machines.get(placement.machine)?.obeysSinceMs ?? 0) + setupWaitMsMax(machines.size) + RECHECK_MS;
   const againMs = Math.max(delayLeftMs(now, unit, failure.at), recheckedMs - nowMs);
   const note = `unhealthy; ${remedy === "restart" ? "restarting" : "moving to another machine"} ${describeDelay(againMs)}`;
   if (againMs > 0) return { againMs, note };

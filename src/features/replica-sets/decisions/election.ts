@@ -39,6 +39,7 @@ import {
   isInSync,
   isLaunched,
   isReverted,
+  isUnobservedInstance,
   missingSlots,
   othersOf,
   primaryReport,
@@ -193,6 +194,7 @@ function chooseSuccessor(now: SetSituation, set: ReplicaSetRecord): SetVerdict {
   const sealed = logs.map(({ unit }) => unit);
   // The former primary alone is enough, but a standby that is about to answer may be the better successor.
   const isAnswering = (unit: string) => {
+    if (isUnobservedInstance(now, unit)) return true;
     const call = now.lastCall(unit);
     return activePlacement(now, unit) && (call?.verb !== "seal" || call.epoch !== epoch);
   };
@@ -202,6 +204,7 @@ function chooseSuccessor(now: SetSituation, set: ReplicaSetRecord): SetVerdict {
   const awaited = counted.filter((unit) => !sealed.includes(unit)).map((unit) => machineOf(now, unit));
   const wait =
     awaited.length > 0 ? `waiting for ${awaited.join(" or ")}` : "no instance is known to have all writes";
+  if (isUnobservedInstance(now, primary ?? "")) return { note: wait };
   const candidate = best?.unit ?? instancesOf(template).find((unit) => sealedLog(now, set, unit));
   return {
     note: candidate ? `${wait}; to continue, and possibly lose writes, run: ${acceptHint(candidate)}` : wait,
@@ -375,7 +378,9 @@ export function slotWarning(now: SetSituation, unit: string): string | undefined
 
 /** The standbys that a restart must consider. An instance that is stopped, or whose machine is away, holds up nothing. */
 const presentStandbys = (now: SetSituation, set: ReplicaSetRecord): string[] =>
-  othersOf(now, set.primary).filter((unit) => isLaunched(now, unit) && reachedPlacement(now, unit));
+  othersOf(now, set.primary).filter(
+    (unit) => isUnobservedInstance(now, unit) || (isLaunched(now, unit) && reachedPlacement(now, unit)),
+  );
 
 const isUnsettled = (now: SetSituation, unit: string): boolean =>
   awaitsRestart(now, unit) || !isInSync(now, unit);
@@ -418,6 +423,8 @@ function plannedSwitchover(
 export function restartsAfter(now: SetSituation, unit: string): string | undefined {
   const { set } = now;
   if (set?.phase !== "active" || !awaitsRestart(now, unit)) return undefined;
+  const unobserved = othersOf(now, unit).find((other) => isUnobservedInstance(now, other));
+  if (unobserved !== undefined) return unobserved;
   const others = presentStandbys(now, set).filter((other) => other !== unit);
   if (unit === set.primary) {
     if (locksOutStandbys(now, set)) return undefined;

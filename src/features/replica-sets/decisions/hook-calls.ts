@@ -9,6 +9,7 @@ import {
   connectionOf,
   isInSync,
   isReverted,
+  isUnobservedInstance,
   missingSlots,
   othersOf,
   primaryReport,
@@ -155,6 +156,7 @@ function heldBy(now: SetSituation, set: ReplicaSetRecord, unit: string): number 
 function permittedRebuild(now: SetSituation, set: ReplicaSetRecord, unit: string): FollowMethod | undefined {
   const needed = neededRebuild(now, set, unit);
   const other = othersOf(now, set.primary).find((each) => each !== unit) ?? "";
+  if (isUnobservedInstance(now, other)) return undefined;
   const [held, heldByOther] = [heldBy(now, set, unit), heldBy(now, set, other)];
   const isFirst = held < heldByOther || (held === heldByOther && unit < other);
   const { report, failure, sinceMs = 0 } = now.lastCall(other) ?? {};

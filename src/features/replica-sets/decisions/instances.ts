@@ -1,5 +1,5 @@
 import type { Placement } from "../../../core/cluster/state.ts";
-import type { Situation } from "../../../core/leader/decisions/situation.ts";
+import { isUnobserved, type Situation } from "../../../core/leader/decisions/situation.ts";
 import { keepsRunning } from "../../../core/reconcile/plan.ts";
 import { wantedOn } from "../../../core/reconcile/wanted.ts";
 import { instancesOf } from "../options.ts";
@@ -58,6 +58,10 @@ export function reachedPlacement({ view, machines }: Situation, unit: string): P
   const placement = view.state.placements.get(unit);
   return placement && machines.get(placement.machine)?.units ? placement : undefined;
 }
+
+/** Whether the instance should run on a machine that a new leader has not observed yet. */
+export const isUnobservedInstance = (now: Situation, unit: string): boolean =>
+  isLaunched(now, unit) && isUnobserved(now, now.view.state.placements.get(unit)?.machine);
 
 /** The placement of an instance whose hook can be called. */
 export function activePlacement(now: Situation, unit: string): Placement | undefined {

@@ -19,7 +19,10 @@ export function localLogin({
     const child = spawn(shell, ["-c", command], {
       env: { PATH: process.env.PATH, SSH_CLIENT: "127.0.0.1 1 22", ...env },
     });
-    life.onEnd(() => child.kill());
+    life.onEnd(() => {
+      child.stdin.end();
+      child.kill();
+    });
     const channel = new Duplex({
       emitClose: false,
       read() {},

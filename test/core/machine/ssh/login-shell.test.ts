@@ -87,6 +87,9 @@ test("a login that exits with status 0 is no success, and its output is the reas
 
 test("the trial of a login names what a new leader would lack", async () => {
   program("renice", "");
+  // The session looks for an sshd among its ancestors.
+  program("sshd", 'bash "$@"; exit');
+  const overSshd = (startup, options = {}) => loginWith(startup, { shell: "sshd", ...options });
   const trial = (connection) =>
     prepareLogin(connection)
       .then(
@@ -95,13 +98,13 @@ test("the trial of a login names what a new leader would lack", async () => {
       )
       .finally(() => connection.life.end(new Error("done")));
   const hurried = { ...systemClock, now: () => systemClock.now() * 100 };
-  assert.is(await trial(loginWith(noise, { maxSessions: 4 })), "works");
-  assert.match(await trial(loginWith("", { maxSessions: 3, clock: hurried })), "MaxSessions");
-  assert.match(await trial(loginWith("echo Your password has expired. >&2; exit 1")), "password has expired");
+  assert.is(await trial(overSshd(noise, { maxSessions: 4 })), "works");
+  assert.match(await trial(overSshd("", { maxSessions: 3, clock: hurried })), "MaxSessions");
+  assert.match(await trial(overSshd("echo Your password has expired. >&2; exit 1")), "password has expired");
   program("sudo", "echo sudo: a password is required >&2; exit 1");
-  assert.match(await trial(loginWith("", { user: "ops" })), /ops cannot run bash as root: sudo: a password/);
+  assert.match(await trial(overSshd("", { user: "ops" })), /ops cannot run bash as root: sudo: a password/);
   program("sudo", 'echo Audited; shift; exec "$@"');
-  assert.match(await trial(loginWith("", { user: "ops" })), /unexpected output .*Audited/);
+  assert.match(await trial(overSshd("", { user: "ops" })), /unexpected output .*Audited/);
 });
 
 test.run();

@@ -26,6 +26,7 @@ export interface Registering {
   readonly seq: number;
   readonly from: string | null;
   readonly signal: AbortSignal;
+  readonly patienceMs?: number;
   readonly onRegistered: (registration: Registration) => Promise<void>;
   readonly onRenewal: () => void;
 }
@@ -38,7 +39,7 @@ export async function connectSimulated(
   world: World,
 ): Promise<MachineLink> {
   const at = machine.id;
-  const boot = await reach(machine, caller, as.signal, world);
+  const boot = await reach(machine, caller, as, world);
   const connection = openConnection(machine, boot, caller, as, world);
   const { life, channel } = connection;
   const abort = () => life.end(new FlotillaError("aborted", "connecting was given up", { at }));
@@ -168,7 +169,12 @@ function fallible<Calls extends Record<string, (...args: never[]) => Promise<unk
 }
 
 /** Until the SSH connection stands: a few round trips, in which the machine has to answer. */
-function reach(machine: SimulatedMachine, caller: Caller, signal: AbortSignal, world: World): Promise<Boot> {
+function reach(
+  machine: SimulatedMachine,
+  caller: Caller,
+  { signal, patienceMs = 0 }: Registering,
+  world: World,
+): Promise<Boot> {
   const { random, net, clock } = world;
   const at = machine.id;
   const trip = new Promise<Boot>((resolve) => {
@@ -185,7 +191,12 @@ function reach(machine: SimulatedMachine, caller: Caller, signal: AbortSignal, w
     };
     tryOnce();
   });
-  return withDeadline(trip, { clock: caller.clock, limitMs: connectLimitMs, what: "connecting", at });
+  return withDeadline(trip, {
+    clock: caller.clock,
+    limitMs: Math.max(connectLimitMs, patienceMs),
+    what: "connecting",
+    at,
+  });
 }
 
 /** Every change of state from now on. */

@@ -14,6 +14,14 @@ export const replicaSetMutants: Readonly<Record<string, Mutant>> = {
       "if (isLeased) return true;",
     ]),
   ),
+  "unobserved-is-away": ofScene(
+    "unobserved-replicas",
+    edit("a new leader takes no decision from a machine that it has not observed", /unobserved:/, [
+      "core/leader/decisions/situation.ts",
+      'seen?.phase === "connecting"',
+      'seen?.problem === ""',
+    ]),
+  ),
   "one-seal-is-enough": ofScene(
     "revert",
     edit("3: two sealed instances, or the former primary", lostOrDiverged, [

@@ -106,7 +106,7 @@ export async function startMember(
           const about = [machine, unit].filter((part) => part !== undefined).join(" ");
           trace(`${id} ${severity}: ${about} ${message}`);
         },
-        connect: (machine, { cluster, epoch, seq, signal, onRegistered }) => {
+        connect: (machine, { cluster, epoch, seq, signal, onRegistered, patienceMs }) => {
           const target = machines.find((one) => one.id === machine.id);
           if (!target) throw new FlotillaError("machine-unreachable", `no machine ${machine.id}`);
           const caller = { id, life, clock, connections: running.connections };
@@ -119,7 +119,7 @@ export async function startMember(
           return connectSimulated(
             target,
             caller,
-            { cluster, epoch, seq, from, signal, onRegistered, onRenewal },
+            { cluster, epoch, seq, from, signal, onRegistered, onRenewal, patienceMs },
             world,
           );
         },

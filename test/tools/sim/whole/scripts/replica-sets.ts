@@ -4,7 +4,7 @@ import { replicaSet } from "../themes/replica-sets.ts";
 import { scripted, type Tools } from "./script.ts";
 
 /** Waits until all instances count in an election, and their progress is recorded. */
-async function settledSet({ expect, leader, machines, world: { replication } }: Tools) {
+export async function settledSet({ expect, leader, machines, world: { replication } }: Tools) {
   const record = () => leader().view.state.replicaSets.get("db@.service");
   const seatOn = (id: string) => Object.values(record()?.seats ?? {}).find(({ machine }) => machine === id);
   await expect(

@@ -1,6 +1,7 @@
 import { careless } from "../scripts/careless.ts";
 import { delayScripts } from "../scripts/delays.ts";
 import { fencingScripts } from "../scripts/fencing.ts";
+import { newLeaderScripts } from "../scripts/new-leader.ts";
 import { recoveryScripts } from "../scripts/recovery.ts";
 import { replicaSetScripts } from "../scripts/replica-sets.ts";
 import { rolledBackScripts } from "../scripts/rolled-back.ts";
@@ -45,5 +46,6 @@ export const themes = {
   ...recoveryScripts,
   ...rolledBackScripts,
   ...replicaSetScripts,
+  ...newLeaderScripts,
 } satisfies Record<string, Theme>;
 export type ThemeName = keyof typeof themes;

@@ -1,0 +1,17 @@
+import { sleep } from "../../util/clock.ts";
+import type { LeaderContext } from "./context.ts";
+import { isUnobserved } from "./decisions/situation.ts";
+
+/** Counted from the election. It is shorter than a client's wait for an answer. */
+const WAIT_MS_MAX = 20_000;
+const POLL_MS = 25;
+
+/** Waits until a new leader has observed these machines, by default all, or has found that they are away. */
+export async function untilObserved(
+  { clock, controllers, situation }: LeaderContext,
+  machines: readonly string[] = [...controllers.keys()],
+): Promise<void> {
+  const endMs = situation().electedMs + WAIT_MS_MAX;
+  while (clock.now() < endMs && machines.some((id) => isUnobserved(situation(), id)))
+    await sleep(clock, POLL_MS);
+}
