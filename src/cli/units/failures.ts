@@ -112,6 +112,7 @@ export function failureError(
   const isTimeout = failures.every(({ isLate }) => isLate) && !failures.some(isStillStarting);
   const undone = failures.filter(({ verdict }) => verdict.kind === "undone").map(({ name }) => name);
   const stillDown = failures
+    .filter((failure) => !isStillStarting(failure))
     .filter(({ unit, verdict }) => unit?.undone && verdict.kind === "failed")
     .map(({ name }) => name);
   const lines = [

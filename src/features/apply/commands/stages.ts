@@ -93,6 +93,8 @@ export function stagesOf(
     .filter((name) => catalog.get(name)?.flotilla.proxy?.certificate);
   const proxiesOf = (name: string): string[] =>
     catalog.get(name)?.flotilla.routes.some(({ isSecure }) => isSecure) ? certified : [];
+  const isNewInProject = (name: string): boolean =>
+    byName.get(name)?.contents === "new" && !!catalog.get(name)?.compose;
   const levels = new Map<string, number>();
   /** The last instances of each template so far. */
   const turns = new Map<string, readonly string[]>();
@@ -106,8 +108,11 @@ export function stagesOf(
       .flatMap(({ name }) => [...closureOf(name, needsOf(catalog)), ...proxiesOf(name)])
       .filter((name) => byName.has(name) && groupOf(name) !== key);
     const own = members.filter((change) => rolled.has(change));
+    // The members also order the first start of a Compose project, which may outlast the command.
+    const isFirstStart = (name: string): boolean => [name, ...members.map(nameOf)].every(isNewInProject);
     // The members wait for a migration themselves, so the rollout that follows it survives Ctrl-C.
-    const gapAfter = (name: string): number => Number(own.length === 0 || !catalog.get(name)?.runsOnce);
+    const gapAfter = (name: string): number =>
+      Number(!isFirstStart(name) && (own.length === 0 || !catalog.get(name)?.runsOnce));
     const levelAfter = (names: readonly string[]) =>
       Math.max(0, ...names.map((name) => levelOf(groupOf(name)) + gapAfter(name)));
     const leastLevel = levelAfter(needed); // Evaluated first, because dependencies may be instances of the same template.

@@ -241,6 +241,23 @@ test("a project that 0.6.0 deployed is recognized, and does not restart", async 
   assert.match(units.get("shop-web.service").text, "X-ComposeProject=shop\nX-ComposeService=web\n");
 });
 
+test("replicas start after a slow dependency, although apply has stopped waiting", async ({
+  write,
+  run,
+  cluster,
+  units,
+}) => {
+  write({
+    "shop/compose.yaml": project(
+      "  a: { image: a, scale: 2, depends_on: { web: { condition: service_healthy } } }\n",
+    ),
+  });
+  for (const { sick } of Object.values(cluster.machines))
+    sick.set("podman healthcheck run shop-web", { kind: "bad", reason: "importing" });
+  await run(6, "apply shop --timeout 1");
+  assert.is(units.get("shop-a@2.service").desired, "launched");
+});
+
 test("move succeeds although a container had failed before", async ({ write, run, cluster }) => {
   write({ "shop/compose.yaml": project("  side: { image: s }\n") });
   await run(0, "apply shop");
