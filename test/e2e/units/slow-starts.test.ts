@@ -1,5 +1,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { readReleases } from "../../../src/compat/released-templates.ts";
+import { convertIn } from "../../../src/features/containers/commands/compose-files.ts";
+import { withoutMembership } from "../../../src/features/containers/options/compose.ts";
+import { composeScript } from "../../../src/features/containers/scripts/compose.ts";
 import { skipFileIf } from "../../needs.ts";
 import { bootstrapCluster, openCluster } from "../../tools/rig/cluster.ts";
 import { installPackages } from "../../tools/rig/install.ts";
@@ -70,7 +74,6 @@ ExecStart=/bin/sh -c 'until [ -e /srv/nas/go ]; do sleep 1; done; systemd-notify
   });
   await expect("start", "--no-block", `${shared}/plain.service`);
   const { code, stderr } = await apply(1, 65);
-  console.log(stderr);
   await untilLate("shop-db");
   await untilRunning("shop-optional");
   assert.is(await subOf("shop-app"), "dead");
@@ -96,6 +99,28 @@ test("a slow release is not rolled back, and an image's check survives a pull in
   const { code, stderr } = await applying;
   assert.is(code, 0, stderr);
   assert.is(check.trim(), "null");
+});
+
+test("a container with the unit and the script of release 0.6.0 is not killed either", async () => {
+  writeShared(rig, {
+    "old/compose.yaml": `services:
+  db: { image: localhost/probe, healthcheck: { interval: 2s } }
+  app: { image: localhost/probe, depends_on: { db: { condition: service_healthy } } }\n`,
+  });
+  const deployed = new Map(["old-db.service", "old-app.service"].map((name) => [name, "[Unit]\n"]));
+  for (const { name, text } of convertIn(`${shared}/old`, "compose.yaml", undefined, { deployed }).files)
+    writeShared(rig, { [`former/${name}`]: withoutMembership(text) });
+  writeShared(rig, { "former/old.prepare.sh": (await readReleases()).map(composeScript).find(Boolean)! });
+  await ctl(["apply", `${shared}/former`, "--timeout", "1"]);
+  await until("old-db is late", async () => (await unit("old-db.service"))?.health?.isStarting === true);
+  const { stderr } = await ctl(["start", "old-db", "--timeout", "5"]);
+  await runInProject(home, "old", "db", "touch /tmp/up");
+  await untilRunning("old-app");
+  assert.match(
+    await (await home("old.service")).exec("systemctl", "show", "-P", "ExecStartPre", "old-db"),
+    /pull --quiet dir:.*status=0/,
+  );
+  assert.match(stderr, /is still starting.*and keeps running/s);
 });
 
 test("a plain service with data outlasts systemd's default timeout", async () => {

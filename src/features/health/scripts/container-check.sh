@@ -16,7 +16,8 @@ check_container() {
   {
     status=0
     # Podman gets time to remove its record of a killed check.
-    FLOTILLA_CHECK=$$ timeout -s KILL $(($2 + 3)) podman --events-backend=none healthcheck run "$1" >/dev/null 2>&1 || status=$?
+    FLOTILLA_CHECK=$$ timeout -s KILL $(($2 + 3)) \
+      podman --events-backend=none --log-level=error healthcheck run "$1" >/dev/null 2>&1 || status=$?
     echo $status
   } | (
     if status=$(timeout "$2" cat); then exit "${status:-137}"; fi
