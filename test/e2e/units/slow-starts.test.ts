@@ -78,7 +78,7 @@ ExecStart=/bin/sh -c 'until [ -e /srv/nas/go ]; do sleep 1; done; systemd-notify
   await untilRunning("shop-optional");
   assert.is(await subOf("shop-app"), "dead");
   assert.is(await finishStart(), "1");
-  assert.is.not(code, 0);
+  assert.is.not(code, 0, stderr);
   assert.is(await runInProject(home, "shop", "app", "cat /word"), "extra");
 });
 
