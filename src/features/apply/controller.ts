@@ -1,4 +1,5 @@
 import type { Command } from "../../core/cluster/command.ts";
+import { statusOn } from "../../core/leader/decisions/status.ts";
 import type { Controller, ControllerHooks } from "../../core/leader/hooks.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { resultOf } from "../../core/leader/propose.ts";
@@ -34,11 +35,11 @@ interface Applies {
   check(command: Command, key: string): void;
 }
 
-const factsOf = ({ view, controllers, startOrder }: Leader): MigrationFacts => ({
-  view,
-  machines: controllers,
-  isHeldBack: startOrder.isHeldBack,
-  isUnobserved: (id) => view.state.machines.get(id)?.status === "up" && !controllers.get(id)?.problem,
+const factsOf = (leader: Leader): MigrationFacts => ({
+  ...leader.situation(),
+  isHeldBack: leader.startOrder.isHeldBack,
+  isSlowToStart: (unit) =>
+    statusOn(leader.situation(), unit, leader.view.homeOf(unit), leader).code === "slow-start",
 });
 
 function createApplies(leader: Leader): Applies & Controller {

@@ -1,5 +1,5 @@
 import type { Command } from "../../../core/cluster/command.ts";
-import type { Situation } from "../../../core/leader/decisions/situation.ts";
+import { isUnobserved, type Situation } from "../../../core/leader/decisions/situation.ts";
 import { statusOn } from "../../../core/leader/decisions/status.ts";
 import { closureOf } from "../../../core/schedule/catalog.ts";
 import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
@@ -30,8 +30,8 @@ export function decideAdmission(
 export interface MigrationFacts extends Pick<Situation, "view" | "machines"> {
   /** Whether the start of a unit waits for another unit. */
   isHeldBack(unit: string, machine: string): boolean;
-  /** Whether the leader has yet to find out what runs on a working machine. */
-  isUnobserved(machine: string): boolean;
+  /** Whether a unit with data is late, and is left to finish its start however long that takes. */
+  isSlowToStart(unit: string): boolean;
 }
 
 /** A migration is a oneshot service that is launched, or that a launched service requires. The jobs of timers are neither. */
@@ -52,7 +52,7 @@ export function isMigrating(facts: MigrationFacts, name: string): boolean {
     : [state.placements.get(name)?.machine ?? []].flat();
   return hosts.some((machine) => {
     const { code } = statusOn(facts, name, machine);
-    if (code === "unreachable") return facts.isUnobserved(machine);
+    if (code === "unreachable") return isUnobserved(facts, machine);
     if (code !== "start-due" && code !== "queued") return code === "activating";
     // The next apply may be what repairs the unit that it waits for.
     const isStarting = (unit: string): boolean =>
@@ -70,8 +70,15 @@ export function unfinishedMigrations(facts: MigrationFacts, apply: Apply): strin
   const claimed = new Set(apply.units);
   const isAwaited = (name: string): boolean =>
     [...catalog.followers(name), ...catalog.requirers(name), ...catalog.successors(name)].length > 0;
-  return [...state.units.values()]
-    .filter(({ name, trial }) => (trial ? isMigration(facts.view, name) : isMigrating(facts, name)))
+  const records = [...state.units.values()];
+  // Such a verification has no time limit, and this apply may be the remedy.
+  const endless = new Set(
+    records.flatMap(({ name, trial }) => (trial && facts.isSlowToStart(name) ? trial.since : [])),
+  );
+  return records
+    .filter(({ name, trial }) =>
+      trial && !endless.has(trial.since) ? isMigration(facts.view, name) : isMigrating(facts, name),
+    )
     .map(({ name }) => name)
     .filter((name) => claimed.has(claimedName(name)) && isAwaited(name));
 }

@@ -1,4 +1,5 @@
 import * as assert from "uvu/assert";
+import { unfinishedMigrations } from "../../../../src/features/apply/decisions/admission.ts";
 import type { ServedCluster } from "../../../api/served.ts";
 import { workspaceSuite } from "../../../cli/workspace.ts";
 
@@ -122,6 +123,23 @@ test("a release does not follow the migration of a client without admission", as
   const [, output] = await Promise.all([replace(), run(1, "apply v1")]);
   assert.match(output, "another command has replaced migrate.service");
   assert.not.ok(units.has("web.service"));
+});
+
+test("a migration that can still be rolled back is awaited, unless its release may start for ever", async ({
+  cluster,
+}) => {
+  for (const version of ["v1", "v2"])
+    await cluster.start({
+      [JOB]: job(version),
+      "web.service": `${release(version)[`${version}/web.service`]}MinHealthyTime=10min\n`,
+    });
+  const apply = cluster.replica.state.applies.get((await begin(cluster, JOB)).id);
+  const facts = { ...cluster.leader.situation(), isHeldBack: () => false };
+  assert.equal(cluster.leader.applies.renew(apply.id), [JOB]);
+  assert.equal(
+    unfinishedMigrations({ ...facts, isSlowToStart: (unit) => unit === "web.service" }, apply),
+    [],
+  );
 });
 
 test.run();
