@@ -145,6 +145,7 @@ test("an empty directory gets the latest snapshot, whole or not at all", async (
     "restore.service",
     "ExecStart",
     withSnapshot(directory),
+    { FLOTILLA_NEWEST: "3" },
   );
   assert.is(status, 0);
   assert.is(readFileSync(join(data, "f"), "utf8"), "1\n");

@@ -138,6 +138,11 @@ export function* dataProblems(
       unit,
       detail: backup.problem,
     });
+  if (view.isRepositoryShared)
+    yield problem("backup-shared", "shares its backup repository with another cluster", {
+      unit: view.partOf ?? view.backupOf ?? unit,
+      detail: "stop the service in one cluster, or give it another repository",
+    });
   if (view.slowSnapshots && !isStopped) {
     const { durationMs, pauseMs, remedy } = view.slowSnapshots;
     const pause = pauseMs >= 100 ? ` and pause it for ${(pauseMs / 1000).toFixed(1)} s` : "";

@@ -49,6 +49,7 @@ export const problemKinds = {
   "backup-invalid": "critical",
   "volume-failed": "warning",
   "volume-degraded": "warning",
+  "backup-shared": "warning",
   "backup-slow": "info",
   "unit-moving": "info",
 } as const satisfies Record<string, Severity>;

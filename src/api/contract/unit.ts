@@ -236,6 +236,10 @@ export const unitView = z.strictObject({
     .boolean()
     .optional()
     .describe("for a backup unit: true if its PostgreSQL server has stopped archiving WAL"),
+  isRepositoryShared: z
+    .boolean()
+    .optional()
+    .describe("for a backup unit: true if another cluster also writes to its repository"),
   slowSnapshots: z
     .strictObject({
       durationMs: z.number(),

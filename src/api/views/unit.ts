@@ -210,6 +210,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
     replication: replicationOf(leader, name),
     proxy: proxyOf(leader, name),
     isWalArchiveFailing: leader.walArchives.isFailing(name) || undefined,
+    isRepositoryShared: leader.snapshotCosts.isShared(name) || undefined,
     slowSnapshots: cost && { ...cost, remedy: remedyFor(leader, name) },
     trial: record?.trial ? (true as const) : undefined,
     undone: record?.undone,

@@ -25,6 +25,7 @@ import { isBelow, normalizePath } from "../../core/unit/values.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { instancesOf } from "../replica-sets/options.ts";
 import { noteBeforeDestroy } from "./controller/hooks.ts";
+import { checkPasswords } from "./controller/passwords.ts";
 import {
   type Ask,
   areAllFound,
@@ -418,6 +419,7 @@ declare module "../../core/leader/requests/submit.ts" {
 }
 
 export const hooks: RequestHooks = {
+  beforeSubmit: checkPasswords,
   prepare,
   checkSubmission: {
     prepared: ({ leader, units }) => refuseSecondBackupUnit(leader.view, units),

@@ -14,6 +14,7 @@ import { isSame } from "../rollouts/state/revisions.ts";
 import {
   decideProgress,
   decideReplicaSet,
+  firstElection,
   type Request,
   restartsAfter,
   type SetTask,
@@ -117,7 +118,10 @@ function createReplicaSets(context: LeaderContext): ReplicaSets {
   const { view, propose } = context;
   const templateOf = (unit: string) => view.catalog.get(unit)?.flotilla.primary?.template;
   const caller = createHookCaller(context);
-  const { situation } = caller;
+  const situation = (template: string): SetSituation => ({
+    ...caller.situation(template),
+    seedFailure: elections.problem(template),
+  });
   const ofInstance = <T>(unit: string, read: (now: SetSituation, unit: string) => T): T | undefined => {
     const template = templateOf(unit);
     return template === undefined || template === unit ? undefined : read(situation(template), unit);
@@ -135,6 +139,20 @@ function createReplicaSets(context: LeaderContext): ReplicaSets {
       request: { ...request, ...drawn },
     };
   };
+  const seed = async (template: string, target: string): Promise<void> => {
+    const [instance, placement] = [view.catalog.get(target), view.state.placements.get(target)];
+    const link = context.controllers.get(placement?.machine ?? "")?.link;
+    if (!instance || !placement || !link)
+      throw new FlotillaError("machine-away", "the machine is not connected");
+    const isWanted = (): boolean =>
+      view.state.placements.get(target)?.generation === placement.generation &&
+      decideReplicaSet(situation(template)).task?.do === "seed";
+    while (isWanted()) {
+      const { isDone, snapshot } = await link.stageLatest(instance, placement.generation);
+      if (isDone && isWanted())
+        return void resultOf(await propose(await prepareElection(template, firstElection(target, snapshot))));
+    }
+  };
 
   const calls = createQueue<HookVerb>(context, {
     decide: (unit) => ofInstance(unit, decideHookCall) ?? {},
@@ -144,10 +162,12 @@ function createReplicaSets(context: LeaderContext): ReplicaSets {
   const elections = createQueue<SetTask>(context, {
     decide: (template) => decideReplicaSet(situation(template)),
     perform: async (template, task) => {
+      if (task.do === "seed") return seed(template, task.target);
       resultOf(
         await propose(task.do === "agree" ? task.command : await prepareElection(template, task.request)),
       );
     },
+    onProblem: (template) => context.observed(instancesOf(template)),
     restMs: REST_MS,
   });
   const recordedMs = new Map<string, number>();

@@ -3,7 +3,7 @@ import { z } from "zod";
 import type { UnitRecord } from "../../core/cluster/state.ts";
 import { filesDirectory } from "../../core/lease/paths.ts";
 import type { BindOperation } from "../../core/machine/link.ts";
-import { killedAfter } from "../../core/machine/script.ts";
+import { killedAfter, runScript } from "../../core/machine/script.ts";
 import { runAsRoot } from "../../core/machine/ssh/exec.ts";
 import type { Connection } from "../../core/machine/ssh/ssh.ts";
 import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
@@ -14,8 +14,15 @@ import { faultsIn } from "../../util/faults.ts";
 import { shellScript } from "../../util/shell-script.ts";
 import { addressUnitsFor } from "../addresses/scripts.ts";
 import { type DataOptions, derivedNames } from "../datasets/options/data.ts";
-import { backupText, environment, timerText, toRepository } from "../datasets/scripts/derived-units.ts";
-import { programScripts } from "../datasets/scripts/program.ts";
+import { explainBackup } from "../datasets/scripts/backup-errors.ts";
+import {
+  assignments,
+  backupText,
+  environment,
+  timerText,
+  toRepository,
+} from "../datasets/scripts/derived-units.ts";
+import { programScripts, programText } from "../datasets/scripts/program.ts";
 import { withEmbeddedPrograms } from "../datasets/scripts/supplied-programs.ts";
 import { builtInHook, primaryUnitOf, singleServiceOf } from "./options.ts";
 import type { FollowMethod } from "./state/succession.ts";
@@ -141,13 +148,58 @@ export function primaryUnitsFor({ flotilla, attachments }: Unit): Unit[] {
   return [primary, ...addressUnitsFor(primary), ...backups];
 }
 
+const replicated = (data: DataOptions): DataOptions =>
+  data.kind === "postgresql" ? { ...data, kind: "postgresql-replicated" } : data;
+
+/** `snapshot` is absent if the repository is empty. */
+interface Staging {
+  readonly isDone: boolean;
+  readonly snapshot?: string;
+}
+
+/** Begins or awaits the first restore of a replica set, beside the directory of an instance. Rejects with "backup-...". */
+async function stageLatest(
+  connection: Connection,
+  { name, flotilla: { primary } }: Unit,
+  generation: number,
+): Promise<Staging> {
+  if (!primary) throw new Error(`${name} is not an instance of a replica set`);
+  const { template, data } = primary;
+  const { variables } = toRepository(singleServiceOf(template), replicated(data), [], "backup");
+  const settings = assignments({
+    ...variables,
+    RESTIC_REPOSITORY: data.repository,
+    RESTIC_CACHE_DIR: `/var/cache/${variables["BACKUP_TAG"]}-backup`,
+    BACKUP_DIRECTORY: data.directory,
+    RESTORE_AFTER: data.hooks.restore,
+  });
+  const { exitCode, stdout, stderr } = await runScript(connection, {
+    shell: "bash",
+    text: shellScript("features/replica-sets/scripts/seed.sh"),
+    args: [
+      name,
+      String(generation),
+      `${filesDirectory}/${name}/${data.secret}`,
+      programText("store"),
+      ...settings,
+    ],
+    limitMs: 60_000,
+  });
+  const answer = stdout.trim();
+  if (exitCode === 0)
+    return { isDone: answer !== "running", ...(/^[0-9a-f]+$/.test(answer) && { snapshot: answer }) };
+  // Every reader of the API sees this message, and the output may hold data or credentials.
+  const { code, message } = explainBackup(stdout, connection.at);
+  throw new FlotillaError(
+    code,
+    stderr.trim() || `${message}; see journalctl -t flotilla-seed on the machine of ${name}`,
+  );
+}
+
 /** The backup unit and timer that run beside the primary of a replica set; none without a repository. */
 function backupUnitsOfPrimary(template: string, declared: DataOptions, files: Unit["attachments"]): Unit[] {
   if (declared.secret === undefined) return [];
-  const data = {
-    ...declared,
-    kind: declared.kind === "postgresql" ? "postgresql-replicated" : declared.kind,
-  };
+  const data = replicated(declared);
   const [service, secret] = [singleServiceOf(template), files.filter(({ name }) => name === data.secret)];
   const store = toRepository(service, data, secret, "backup");
   const backup = `${environment({ RESTORE_AFTER: data.hooks.restore, RESTORE_VERIFY: "yes" })}\n${store.backup}`;
@@ -206,7 +258,10 @@ function withBuiltInHook({ catalog, state }: View, record: UnitRecord, machine: 
 export const hookCommandOf = (unit: string, hook: string): string =>
   hook === builtInHook ? `exec bash ${filesDirectory}/${unit}/${HOOK_FILE}` : hook;
 
-const operations = (bind: BindOperation) => ({ callHook: bind(callHook, 2) });
+const operations = (bind: BindOperation) => ({
+  callHook: bind(callHook, 2),
+  stageLatest: bind(stageLatest, 1),
+});
 
 declare module "../../core/machine/link.ts" {
   interface MachineOperations extends ReturnType<typeof operations> {}

@@ -38,14 +38,22 @@ export async function openContainerRig(
       ...directories.map((path) => `--bind=${onHost(index, path)}:${path}`),
     ]),
   });
-  for (const [index, { directory }] of rig.machines.entries()) {
-    for (const path of directories) mkdirSync(onHost(index, path), { recursive: true });
+  await bootForContainers(rig, directories);
+  return rig;
+}
+
+/** The first boot of a container rig's machines, also after `reinstallMachines`. */
+export async function bootForContainers(
+  rig: Rig,
+  directories: readonly string[] = ["/var/lib/containers"],
+): Promise<void> {
+  for (const { directory } of rig.machines) {
+    for (const path of directories) mkdirSync(`${directory}/fs/direct${path}`, { recursive: true });
     const file = `${directory}/upper/etc/containers/containers.conf`;
     mkdirSync(dirname(file));
     writeFileSync(file, containersConf);
   }
   await Promise.all(rig.machines.map((machine) => machine.boot()));
-  return rig;
 }
 
 /** Boots machines with Podman. */

@@ -1,9 +1,17 @@
-import { existsSync, mkdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  unlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { rigAvailable } from "./available.ts";
 import { claimNumber } from "./claim.ts";
 import { ensureKey, prepareDisk } from "./disk.ts";
 import { baseImage, buildBase, type Release, releasesAsked } from "./image.ts";
-import { type Kernel, type Machine, machineIn } from "./machine.ts";
+import { type Kernel, type Machine, machineIn, vanishTogether } from "./machine.ts";
 import { createBridges, subnetOf } from "./network.ts";
 import { nspawnChassis } from "./nspawn.ts";
 import { writePidFile } from "./process.ts";
@@ -22,6 +30,7 @@ import {
   traitsOfJumpHost,
 } from "./profile.ts";
 import { ownerOf, removeAbandonedRigs, removeRig, rigDirectory } from "./remove.ts";
+import { removeRootDisk, rootImageOf } from "./root-disk.ts";
 import { openStorage, type Storage } from "./storage.ts";
 import { makeUmlDisk, umlChassis } from "./uml.ts";
 import { createWorkstation, workstationPrefix } from "./workstation.ts";
@@ -224,6 +233,20 @@ function assemble(plan: Plan): Rig {
 export function findRig(name: string): Rig | undefined {
   const planFile = `${rigDirectory(name)}/rig.json`;
   return existsSync(planFile) ? assemble(JSON.parse(readFileSync(planFile, "utf8")) as Plan) : undefined;
+}
+
+/** Cuts the power of all machines, and gives them new root disks. They stay off, and keep their addresses, IDs and host keys. */
+export async function reinstallMachines({ name, directory, machines }: Rig): Promise<void> {
+  await vanishTogether(machines);
+  for (const machine of machines) {
+    removeRootDisk(machine.directory);
+    for (const link of ["upper", "work"]) unlinkSync(`${machine.directory}/${link}`);
+    rmSync(rootImageOf(machine.directory));
+  }
+  const plan: Plan = JSON.parse(readFileSync(`${directory}/rig.json`, "utf8"));
+  if (plan.options.profile.length > 0)
+    throw new Error(`rig ${name} has a profile, which cannot be applied again`);
+  assemble(plan);
 }
 
 /**

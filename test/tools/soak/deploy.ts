@@ -32,7 +32,7 @@ async function localDisks({ rig, setup }: Site) {
 
 const replicaDisks = ({ rig }: Site) => addDisks(rig, "3G", "ext4");
 
-const prepareStorage: Record<Storage, (site: Site) => Promise<void>> = {
+export const prepareStorage: Record<Storage, (site: Site) => Promise<void>> = {
   bind: (site) => render(site, "bind.mount", ...sets("what=/srv/nas/db", WHERE)),
   nfs: (site) => render(site, "nfs.mount", ...sets(`server=${site.rig.hostAddress}`, "export=/db", WHERE)),
   volume: async (site) => {

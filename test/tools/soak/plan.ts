@@ -16,6 +16,7 @@ import { logins } from "./steps/logins.ts";
 import { maintenance } from "./steps/maintenance.ts";
 import { mistakes } from "./steps/mistakes.ts";
 import { powerCuts } from "./steps/power.ts";
+import { rebuild } from "./steps/rebuild.ts";
 import { recovery } from "./steps/recovery.ts";
 import { releases } from "./steps/releases.ts";
 import { replication } from "./steps/replication.ts";
@@ -41,6 +42,7 @@ const operation = [
   ...containers,
   ...logins,
   ...powerCuts,
+  rebuild,
 ];
 
 export const steps = [...operation, ...administration, ...siteReleases];

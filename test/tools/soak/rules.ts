@@ -25,7 +25,7 @@ export interface Ack {
 export type Consent =
   | { readonly kind: "none" }
   | { readonly kind: "failover" }
-  | { readonly kind: "restore"; readonly backupBeganMs: number };
+  | { readonly kind: "restore" | "rebuild"; readonly backupBeganMs: number };
 
 export interface Event {
   readonly kind: string;
@@ -43,8 +43,10 @@ export function judgeLoss(missing: readonly Ack[], consent: Consent, events: rea
   const loss = `${missing.length} acknowledged writes (${spanS.toFixed(1)} s) are missing`;
   if (consent.kind === "none") return `${loss} without the operator's consent`;
   if (consent.kind === "failover" && spanS > MAX_LOSS_S) return `${loss}; the limit is ${MAX_LOSS_S} s`;
-  if (consent.kind === "restore" && first.atMs < consent.backupBeganMs)
+  if (consent.kind !== "failover" && first.atMs < consent.backupBeganMs)
     return `${loss}, including writes from before the backup`;
+  // A new cluster cannot know what the lost one had acknowledged.
+  if (consent.kind === "rebuild") return undefined;
   return events.some(reportsLoss) ? undefined : `${loss}, and no event reports the loss`;
 }
 

@@ -93,6 +93,13 @@ async function installSqlite(host: Machine) {
   await install(host, "soak-check-snapshot", "sqlite/check-snapshot.sh");
 }
 
+export async function installPrograms(hosts: readonly Machine[], setup: Setup): Promise<void> {
+  for (const host of hosts) {
+    await install(host, "soak-defect", "defect.sh");
+    if (setup.engine === "sqlite") await installSqlite(host);
+  }
+}
+
 /** Boots the machines, and writes their cluster file. */
 export async function openSite(setup: Setup, options: SiteOptions): Promise<Site> {
   const { say, note, report } = options;
@@ -116,10 +123,7 @@ export async function openSite(setup: Setup, options: SiteOptions): Promise<Site
     ...special,
   });
   const hosts = rig.machines.filter(({ kernel }) => !hasOwnKernels || kernel === "own");
-  for (const host of hosts) {
-    await install(host, "soak-defect", "defect.sh");
-    if (setup.engine === "sqlite") await installSqlite(host);
-  }
+  await installPrograms(hosts, setup);
   if (setup.isCompose) useOwnPodmanStorage(rig);
   const operator = createOperator(`${rig.directory}/operator`, options.installed, note);
   const ttlS = hasOwnKernels ? Math.max(options.ttlS ?? 0, OWN_KERNEL_TTL_S) : options.ttlS;

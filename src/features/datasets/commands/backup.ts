@@ -96,6 +96,11 @@ function printSnapshots({ snapshots, backup }: BackupAnswer): void {
     bytes === null ? "-" : formatSize(bytes),
   ]);
   printLines(formatTable([["SNAPSHOT", "TIME", "HOST", "SIZE"], ...rows]));
+  const foreign = snapshots.filter(({ isForeign }) => isForeign).map(({ id }) => id);
+  if (foreign.length > 0)
+    tell(
+      `Warning: another cluster also writes to this repository; only --snapshot selects its snapshots: ${foreign.join(" ")}`,
+    );
   const { verifiedSnapshot, problem } = backup ?? {};
   const which = verifiedSnapshot ? `, snapshot ${verifiedSnapshot}` : "";
   if (backup) tell(`Last verified: ${formatVerified(backup, systemClock.wall())}${which}`);
@@ -202,7 +207,7 @@ const tellPreviousData = (): void =>
 
 /** The first snapshot after `time` has the WAL for it. */
 const firstAfter = ({ snapshots }: BackupAnswer, time: string): string | undefined =>
-  snapshots.find((snapshot) => Date.parse(snapshot.time) > Date.parse(time))?.id;
+  snapshots.find((snapshot) => !snapshot.isForeign && Date.parse(snapshot.time) > Date.parse(time))?.id;
 
 /** If no snapshot covers `time` yet, this takes one. */
 async function snapshotFor(

@@ -81,7 +81,7 @@ async function verifyLatest(
   attempt: string,
   restore: string | undefined,
 ): Promise<VerificationResult> {
-  const latest = snapshotsIn(await perform({ do: "list" })).at(-1);
+  const latest = snapshotsIn(await perform({ do: "list" })).findLast(({ isForeign }) => !isForeign);
   if (!latest) return { snapshot: null, problem: "the repository has no snapshot" };
   const output = await perform({ do: "verify", snapshot: latest.id, attempt, restore });
   // The snapshot may differ if the previous leader began this attempt.

@@ -14,6 +14,8 @@ declare module "../../../core/leader/leader.ts" {
 interface SnapshotCosts extends Part {
   /** The usual cost of a service's snapshots, if it is high. */
   ifHigh(unit: string): SnapshotCost | undefined;
+  /** Whether the last run of a backup unit found that another cluster writes to its repository. */
+  isShared(by: string): boolean;
 }
 
 interface Source {
@@ -28,6 +30,7 @@ interface Source {
 interface Reading extends Source {
   readonly readMs: number;
   readonly cost: SnapshotCost;
+  readonly isShared: boolean;
 }
 
 /** The shortest time between two readings of a journal, in milliseconds. Runs may end every few seconds. */
@@ -53,8 +56,13 @@ export function followSnapshotCosts(leader: Leader): SnapshotCosts {
     perform: async (unit, source) => {
       const runs = parseRuns(await source.link.measureData("runs", source.by));
       const isReplaced = (readings.get(unit) ?? source).version !== source.version;
-      readings.set(unit, { ...source, readMs: clock.now(), cost: usualCost(isReplaced ? [] : runs) });
-      watchers.touch([unit]);
+      readings.set(unit, {
+        ...source,
+        readMs: clock.now(),
+        cost: usualCost(isReplaced ? [] : runs),
+        isShared: runs.at(-1)?.isShared ?? false,
+      });
+      watchers.touch([unit, source.by]);
     },
   });
   return {
@@ -64,6 +72,7 @@ export function followSnapshotCosts(leader: Leader): SnapshotCosts {
         else readings.delete(unit);
     },
     end: queue.end,
+    isShared: (by) => readings.get(view.catalog.get(by)?.flotilla.backup?.of ?? "")?.isShared ?? false,
     ifHigh: (unit) => {
       const last = readings.get(unit);
       return last && last.version === sourceOf(unit)?.version && isCostly(view, last.by, last.cost)

@@ -9,8 +9,8 @@ type Snapshot = BackupAnswer["snapshots"][number];
 
 /** Finds a snapshot by `latest`, by its id, or by the beginning of its id. @throws FlotillaError `backup-no-snapshot` */
 export function chooseSnapshot(snapshots: readonly Snapshot[], wanted: string): Snapshot {
-  const isWanted = ({ id }: Snapshot) =>
-    wanted === "latest" || id.startsWith(wanted) || wanted.startsWith(id);
+  const isWanted = ({ id, isForeign }: Snapshot) =>
+    wanted === "latest" ? !isForeign : id.startsWith(wanted) || wanted.startsWith(id);
   const found = snapshots.findLast(isWanted);
   if (found) return found;
   throw new FlotillaError(

@@ -58,6 +58,7 @@ const backupAnswer = z.strictObject({
         time: z.string().describe("when the backup started"),
         host: z.string(),
         bytes: z.number().nullable().describe("total size of the files; null with restic before 0.17"),
+        isForeign: z.boolean().optional().describe("true if another live cluster took it; `latest` skips it"),
       }),
     )
     .describe("oldest first; only for list and ask"),

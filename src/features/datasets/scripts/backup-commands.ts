@@ -24,6 +24,7 @@ export type BackupOperation =
       readonly snapshot: string;
       readonly time?: string | undefined;
     }
+  | { readonly do: "try-password"; readonly password: string }
   /** Restores a snapshot beside the directory of a replica set. */
   | { readonly do: "stage"; readonly snapshot: string; readonly time?: string | undefined }
   | { readonly do: "asked" | "withdraw"; readonly restore: string }
@@ -65,6 +66,15 @@ const atLowCost =
 
 const call = (...args: string[]): string[] => ["sh", "-ec", programText("request"), "backup", ...args];
 
+const callWithInput = (...args: string[]): string[] => [
+  "sh",
+  "-ec",
+  programWithInput("request"),
+  "backup",
+  "with_input",
+  ...args,
+];
+
 /** The command line of an operation of the backup unit `unit`. Its processes are stopped after `limitS`. */
 export function backupCommand(unit: string, operation: BackupOperation, limitS: number): readonly string[] {
   const inUnit = (options: string, restore: string, ...args: string[]) =>
@@ -85,6 +95,16 @@ export function backupCommand(unit: string, operation: BackupOperation, limitS: 
     }
     case "stage":
       return inUnit("", "", "stage", operation.snapshot, operation.time ?? "");
+    case "try-password":
+      return callWithInput(
+        "in_unit",
+        unit,
+        String(limitS),
+        programWithInput("store"),
+        "",
+        "",
+        "try_password",
+      );
     case "run":
       return call("run", unit, String(limitS));
     case "ask":
@@ -121,7 +141,7 @@ export function transferCommands(transfer: Transfer): Record<"send" | "receive",
       settings,
     ];
     return {
-      command: ["sh", "-ec", programWithInput("request"), "backup", "with_input", ...inUnit, step, ...args],
+      command: callWithInput(...inUnit, step, ...args),
       cancel: call("cancel", name),
     };
   };
@@ -141,6 +161,8 @@ export interface Snapshot {
   readonly host: string;
   /** The size of all files; null with restic before 0.17. */
   readonly bytes: number | null;
+  /** Another live cluster took it, so it is not in the history of this service. */
+  readonly isForeign?: boolean;
 }
 
 /** Snapshots in restic's list. Newer versions of restic add fields. */
@@ -161,18 +183,27 @@ const listed = z.array(
 const placementIn = (tags: readonly string[] | null | undefined): number =>
   Math.max(0, ...(tags ?? []).map((tag) => Number(/^stay-(\d+)$/.exec(tag)?.[1] ?? 0)));
 
-/** Reads restic's list, and sorts it with the oldest first. @throws FlotillaError `backup-list-malformed` */
-export function snapshotsIn(json: string): Snapshot[] {
+/** Reads the output of `list` in store.sh, and sorts it with the oldest first. @throws FlotillaError `backup-list-malformed` */
+export function snapshotsIn(output: string): Snapshot[] {
+  const [json = "", ...lines] = output.trim().split("\n");
+  const history = new Map(
+    lines.map((line) => line.split(" ")).map(([id, origin], rank) => [id, { origin, rank }]),
+  );
   try {
     const rows = listed.nullable().parse(JSON.parse(json)) ?? [];
     return rows
-      .map((row) => ({ ...row, placement: placementIn(row.tags), at: Date.parse(row.time) }))
-      .sort((a, b) => a.placement - b.placement || a.at - b.at)
+      .map((row) => ({
+        ...row,
+        rank: history.get(row.short_id)?.rank ?? placementIn(row.tags),
+        at: Date.parse(row.time),
+      }))
+      .sort((a, b) => a.rank - b.rank || a.at - b.at)
       .map(({ short_id, time, hostname, summary }) => ({
         id: short_id,
         time: new Date(time).toISOString(),
         host: hostname,
         bytes: summary?.total_bytes_processed ?? null,
+        ...(history.get(short_id)?.origin === "foreign" && { isForeign: true }),
       }));
   } catch (cause) {
     throw new FlotillaError("backup-list-malformed", "cannot parse restic's snapshot list", {

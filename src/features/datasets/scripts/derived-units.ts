@@ -71,7 +71,7 @@ type Variables = Readonly<Record<string, string | undefined>>;
 const tagOf = (service: string): string => service.replace(/\.service$/, "");
 const lockOf = (service: string, role = "backup"): string => `/run/${tagOf(service)}-${role}`;
 
-const assignments = (variables: Variables): string[] =>
+export const assignments = (variables: Variables): string[] =>
   Object.entries(variables).flatMap(([key, value]) => (value === undefined ? [] : `${key}=${value}`));
 
 export const environment = (variables: Variables): string =>

@@ -51,6 +51,7 @@ export const hooks: ScriptHooks = {
       steps: [...supplied.steps, ...steps],
       environment: [
         ...environment,
+        ...(backup || restores ? [`BACKUP_CLUSTER=${view.state.cluster.slice(0, 8)}`] : []),
         ...(record === supplied.record ? [] : ["BACKUP_RESTRICTED=yes"]),
         ...(isFinal ? ["BACKUP_STOPPED=yes"] : []),
       ],

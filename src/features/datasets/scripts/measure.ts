@@ -20,22 +20,30 @@ export async function measureData(
   return stdout.trim();
 }
 
+interface Run extends SnapshotCost {
+  /** It found recent snapshots of another live cluster. */
+  readonly isShared?: true;
+}
+
 /**
  * The successful runs in the journal of a backup unit, oldest first. The journal outlasts a leader, and the units of earlier
  * releases log their pauses too.
  */
-export function parseRuns(journal: string): SnapshotCost[] {
-  const runs: SnapshotCost[] = [];
-  let current: { readonly startMs: number; pauseMs: number } | undefined;
+export function parseRuns(journal: string): Run[] {
+  const runs: Run[] = [];
+  let current: { readonly startMs: number; pauseMs: number; isShared?: true } | undefined;
   for (const line of journal.split("\n").filter((one) => one.startsWith("{"))) {
     const entry: Readonly<Record<string, unknown>> = JSON.parse(line);
     const atMs = Math.round(Number(entry["__MONOTONIC_TIMESTAMP"]) / 1000);
     const [, pauseMs = 0] = /^paused \S+ for (\d+) ms$/.exec(String(entry["MESSAGE"])) ?? [];
     if (current) current.pauseMs = Math.max(current.pauseMs, Number(pauseMs));
+    if (current && String(entry["MESSAGE"]).startsWith("backup-shared:")) current.isShared = true;
     if (entry["JOB_TYPE"] !== "start") continue;
     const result = entry["JOB_RESULT"];
-    if (current && result === "done")
-      runs.push({ durationMs: atMs - current.startMs, pauseMs: current.pauseMs });
+    if (current && result === "done") {
+      const { startMs, ...run } = current;
+      runs.push({ durationMs: atMs - startMs, ...run });
+    }
     current = result === undefined ? { startMs: atMs, pauseMs: 0 } : undefined;
   }
   return runs;

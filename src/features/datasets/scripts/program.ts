@@ -3,9 +3,10 @@ import { shellScript } from "../../../util/shell-script.ts";
 import { dataKinds } from "../options/kinds.ts";
 
 const kindScripts = [...dataKinds.values()].flatMap(({ scripts }) => scripts);
-const save = ["restic", "replica", "locks", "layout", "pause", "snapshot", "mirror", "save"];
+const restic = ["restic", "history"];
+const save = [...restic, "replica", "locks", "layout", "pause", "snapshot", "mirror", "save"];
 const store = [
-  "restic",
+  ...restic,
   "replica",
   "layout",
   "sqlite",
@@ -14,7 +15,7 @@ const store = [
   "store",
   ...new Set(kindScripts),
 ];
-const restore = ["restic", "replica", "layout", "mount", "restore"];
+const restore = [...restic, "replica", "layout", "mount", "restore"];
 
 /** The scripts of each program, besides common.sh, durable.sh and those of the kind. */
 const programs = new Map(
@@ -24,7 +25,7 @@ const programs = new Map(
     archive: [...save, "archive"],
     "restore-archive": [...restore, "restore-archive"],
     mount: ["layout", "mount"],
-    "restore-dump": ["restic", "ownership", "restore-dump"],
+    "restore-dump": [...restic, "ownership", "restore-dump"],
     "postgresql-start": ["ownership", "postgresql-start"],
     replica: ["replica"],
     "replica-check": ["restic", "replica", "replica-check"],

@@ -62,18 +62,14 @@ expect_own_repository() {
 }
 
 # find_latest TAGS sets $id to the newest readable snapshot, or to nothing if there never was a snapshot.
-# Snapshots are ordered by placement (the tag stay-N) before time, because the clocks of machines differ.
+# A service that has run in this cluster never continues with the data of another live cluster.
 find_latest() {
   listing=$(query snapshots --no-lock --json --tag="$1" 2>&1) || { printf '%s\n' "$listing" >&2; exit 1; }
   # restic only warns about a snapshot or a directory that it cannot read, and exits with 0.
   damage=$(printf '%s\n' "$listing" | grep -iE '^(could not load|ignoring|error)' | tail -n 1)
-  id='' newest=0 stay=0
-  for word in $(printf '%s\n' "$listing" | grep -oE ',"stay-[0-9]+"|"short_id":"[0-9a-f]+"' | tr -d ',"'); do
-    case $word in
-      stay-*) stay=${word#*-} ;;
-      *) [ "$stay" -lt "$newest" ] || id=${word#*:} newest=$stay; stay=0 ;;
-    esac
-  done
+  read -r _ newest _ id _ <<END
+$(printf '%s\n' "$listing" | order_snapshots | grep "${FLOTILLA_NEWEST:+ own}\$" | tail -n 1)
+END
   if [ -n "$damage" ]; then
     if [ -z "$id" ] || [ "$newest" -lt "${FLOTILLA_NEWEST:-0}" ]; then
       fail backup-damaged "cannot determine the latest snapshot: $damage"

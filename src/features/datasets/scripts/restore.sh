@@ -8,7 +8,11 @@ restore() {
   rm -f "$request.problem" "$BACKUP_LOCK.clean"
   expect_no_link "$directory"
   if [ ! -s "$request" ]; then
-    if holds_data "$directory"; then echo "$directory already contains data: skipping the restore"; return; fi
+    if holds_data "$directory"; then
+      expect_known_data
+      echo "$directory already contains data: skipping the restore"
+      return
+    fi
     # BACKUP_COPY is set but empty until the cluster has chosen a standby.
     if [ -z "${BACKUP_COPY-unset}" ]; then echo "no standby has a replica yet: skipping the restore"; return; fi
   fi
@@ -20,6 +24,25 @@ restore() {
   rm -rf "$staging"
   [ "$status" = 0 ] || report_problem
   return "$status"
+}
+
+# A new machine may have files in the directory, such as the empty database of a package. They would become the latest snapshot of
+# a lost cluster's repository. They may also be data that an administrator has rescued, so only a person can choose.
+expect_known_data() {
+  marker=$(readlink -m "$directory").flotilla-stay
+  [ -n "${BACKUP_CLUSTER:-}" ] && [ -z "${FLOTILLA_NEWEST:-}${BACKUP_COPY+set}" ] && [ ! -e "$marker" ] && ! mountpoint -q "$directory" || return 0
+  if ! listing=$(use_restic && query snapshots --no-lock --json --tag="$BACKUP_TAG" 2>&1); then
+    echo "the repository is new or cannot be read, so the existing files are not compared with it"
+    return
+  fi
+  case $(printf '%s\n' "$listing" | order_snapshots | tail -n 1 | cut -d' ' -f5) in
+    '' | "$BACKUP_CLUSTER") return ;;
+    -) echo "warning: the existing files will supersede the snapshots in the repository" >&2; return ;;
+  esac
+  reason="$directory has files, but the repository has the data of another cluster: run flotillactl backup restore $BACKUP_TAG, or create $marker to keep the files"
+  mkdir -p "${request%/*}"
+  printf '%s\n' restore-failed "$reason" >"$request.problem"
+  fail restore-failed "$reason"
 }
 
 # The cluster shows this file. After a failover it writes the file itself, with the machine that has the newest data.
@@ -35,6 +58,14 @@ download() {
   rm -rf "$staging" && mkdir -p "${staging%/*}/" || return
   if [ -n "${BACKUP_MOUNTS:-}" ]; then make_dataset "$staging"; else mkdir -m 700 "$staging"; fi &&
     restore_snapshot "$1" --no-lock --tag="$2" --path="$(first_path)" --target="$staging"
+}
+
+# restic chooses by time, which is reliable only within one placement of one cluster.
+download_last_placement() {
+  [ -n "${FLOTILLA_NEWEST:-}" ] || return
+  if [ -n "${BACKUP_COPY:-}" ]; then download latest "$tags,stay-$FLOTILLA_NEWEST"
+  else download latest "$tags,stay-$FLOTILLA_NEWEST${BACKUP_CLUSTER:+,cluster-$BACKUP_CLUSTER}"
+  fi
 }
 
 # A marker file becomes part of the request: it holds for the retries of this request, and for no later request.
@@ -60,7 +91,7 @@ replace_directory() {
   [ -z "${BACKUP_INIT:-}" ] || [ -n "$id${FLOTILLA_NEWEST:-}" ] || create_repository
   if [ -n "$id" ]; then download "$id" "$BACKUP_TAG"
   # The listing is only a fallback, because each call of restic adds half a second of downtime.
-  elif ! download latest "$tags${FLOTILLA_NEWEST:+,stay-$FLOTILLA_NEWEST}"; then
+  elif ! download_last_placement; then
     find_latest "$tags"
     if [ -z "$id" ]; then echo "$BACKUP_TAG has no snapshot yet: starting with no data"; return; fi
     download "$id" "$tags"

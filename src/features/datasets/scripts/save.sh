@@ -38,6 +38,7 @@ after() {
 }
 
 claim_repository() {
+  rm -f "$BACKUP_LOCK.timeline"
   repair_cache
   [ -z "${BACKUP_COPY:-}${BACKUP_INIT:-}" ] || create_repository
   expect_own_repository
@@ -114,6 +115,32 @@ save_live() {
   [ "$(fingerprint)" = "$original" ] || discard "$BACKUP_DIRECTORY was restored or rewritten during the backup: the snapshot is inconsistent"
 }
 
+# Adds the cluster and the timeline to $tag, and records which snapshots may expire: see history.sh.
+choose_timeline() {
+  rm -f "$BACKUP_LOCK.expiring"
+  [ -n "${BACKUP_CLUSTER:-}" ] || return 0
+  scope='' writer=$BACKUP_CLUSTER/$stay
+  # No other cluster writes to a standby, and the last run of a move must be short. Both reuse the result of the previous run.
+  if [ -n "${BACKUP_COPY:-}" ] || [ "${BACKUP_STOPPED:-}" = yes ]; then
+    [ ! -s "$BACKUP_LOCK.timeline" ] || read -r previous_writer timeline scope other <"$BACKUP_LOCK.timeline"
+  fi
+  if [ "$scope" != all ] || [ "$previous_writer" != "$writer" ]; then
+    listing=$(query snapshots --no-lock --json --tag="$BACKUP_TAG")
+    now=$(date -u -d "$(grep -s . "$BACKUP_LOCK.time" || echo now)" +%s.%N)
+    next=$(printf '%s\n' "$listing" | order_snapshots | next_timeline "${stay:-0}" "$now")
+    echo "$writer $next" >"$BACKUP_LOCK.timeline"
+    read -r _ timeline scope other <"$BACKUP_LOCK.timeline"
+  fi
+  tag=$tag,cluster-$BACKUP_CLUSTER,timeline-$timeline
+  case $scope in
+    placement) echo "$tag" >"$BACKUP_LOCK.expiring" ;;
+    cluster) echo "$BACKUP_TAG,cluster-$BACKUP_CLUSTER" >"$BACKUP_LOCK.expiring" ;;
+  esac
+  [ -z "$other" ] || echo "backup-shared: the cluster $other also writes to this repository" >&2
+}
+
+expiring_tags() { grep -s . "$BACKUP_LOCK.expiring" || echo "$BACKUP_TAG"; }
+
 # save [--exclude=PATTERN...]
 save() {
   use_restic
@@ -131,6 +158,7 @@ save() {
   echo "${BACKUP_COPY:-}" >"$BACKUP_LOCK.begun"
   stay=$(sort -n "$(readlink -f "$BACKUP_DIRECTORY").flotilla-stay" 2>/dev/null | tail -n 1)
   tag=$BACKUP_TAG${stay:+,stay-$stay}${BACKUP_COPY:+,copy-$BACKUP_COPY}
+  choose_timeline
   set -f
   for pattern in $(hook "$BACKUP_KIND" excluded); do set -- "$@" "--exclude=$pattern"; done
   # Patterns are anchored below the directory: "data" would otherwise exclude all of /mnt/data.
@@ -168,7 +196,7 @@ expire() {
   [ -n "$(find "$BACKUP_LOCK.pruned" -mmin "-$1" 2>/dev/null)" ] || prune=--prune
   shift
   [ -z "$prune" ] || on_standby retain
-  if ! with_exclusive_lock forget --quiet --group-by= --tag="$BACKUP_TAG" $prune "$@"; then
+  if ! with_exclusive_lock forget --quiet --group-by= --tag="$(expiring_tags)" $prune "$@"; then
     echo "warning: old snapshots are kept until the other process has released its lock" >&2
     return
   fi

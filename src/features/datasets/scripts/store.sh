@@ -6,7 +6,7 @@
 #
 #   open                  prepares this shell for the others
 #   init                  creates the store
-#   list                  prints the snapshots, in restic's JSON format
+#   list                  prints the snapshots, in restic's JSON format; lines "ID ORIGIN" may follow, in the order of history.sh
 #   check                 fails if the store is inconsistent
 #   size ID               prints the bytes that `fetch` needs
 #   fetch ID DIRECTORY    extracts each directory of the snapshot under its full path
@@ -136,6 +136,24 @@ stage() {
     if [ -n "${RESTORE_AFTER:-}" ]; then /bin/sh -ec "$RESTORE_AFTER"; else hook "$BACKUP_KIND" restore "$staging" "$2"; fi
   )
   durable_rename "$staging$BACKUP_DIRECTORY" "$BACKUP_DIRECTORY.staged"
+}
+
+# Stages the first data of a replica set. Only a repository that answers counts as empty.
+stage_latest() {
+  use_restic
+  create_repository
+  find_latest "$BACKUP_TAG"
+  [ -z "$id" ] || (stage "$id" '')
+  echo "staged: ${id:-empty}"
+}
+
+# Opens the repository with the password on descriptor 5.
+try_password() {
+  unset RESTIC_PASSWORD_FILE RESTIC_PASSWORD_COMMAND
+  RESTIC_PASSWORD=$(cat <&5)
+  export RESTIC_PASSWORD
+  use_restic
+  restic cat config --no-lock >/dev/null
 }
 
 print_output() {

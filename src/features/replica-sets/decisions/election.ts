@@ -55,6 +55,8 @@ export type Request = Omit<ElectionRequest, "seed"> & {
 
 export type SetTask =
   | { readonly do: "agree"; readonly command: Decision }
+  /** Stages the latest snapshot on `target`, and then elects it. */
+  | { readonly do: "seed"; readonly target: string }
   | { readonly do: "elect"; readonly request: Request };
 
 /** `note` says why the replica set has no primary. */
@@ -154,8 +156,7 @@ function chooseFirstPrimary(now: SetSituation): SetVerdict {
   const [holder, another] = holders;
   if (holder === undefined && set?.data)
     return { note: `no instance has the data; to start with none, run: flotillactl data forget ${template}` };
-  if (holder === undefined)
-    return elect({ reason: "the replica set is new", target: instances[0] ?? "", seed: "create" });
+  if (holder === undefined) return seedNewSet(now, instances[0] ?? "");
   if (another === undefined && !set?.data && reportOf(now, holder)?.role === "foreign")
     return elect({ reason: "it has the existing data", target: holder, seed: "adopt" });
   const describe = (unit: string): string => {
@@ -166,6 +167,21 @@ function chooseFirstPrimary(now: SetSituation): SetVerdict {
     note: `it is unknown which instance has the latest data: ${holders.map(describe).join(", ")}; choose the highest epoch, then the highest position, with: ${acceptHint("INSTANCE")}`,
   };
 }
+
+/** The repository of a new replica set may hold the data of a lost cluster. */
+function seedNewSet({ view, seedFailure }: SetSituation, target: string): SetVerdict {
+  if (view.catalog.get(target)?.flotilla.primary?.data.secret === undefined)
+    return elect(firstElection(target, undefined));
+  const note = seedFailure
+    ? `cannot restore its backup: ${seedFailure}`
+    : "restoring its backup, if it has one";
+  return { task: { do: "seed", target }, note };
+}
+
+export const firstElection = (target: string, snapshot: string | undefined): Request =>
+  snapshot === undefined
+    ? { reason: "the replica set is new", target, seed: "create" }
+    : { reason: `restoring snapshot ${snapshot}`, target, seed: "staged" };
 
 /** The final log of an instance in this election; undefined until it is sealed, or if its data are not the set's. */
 export function sealedLog(now: SetSituation, set: ReplicaSetRecord, unit: string): SealedLog | undefined {

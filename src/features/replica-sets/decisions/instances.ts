@@ -41,6 +41,8 @@ interface Stall {
 export interface SetSituation extends Situation {
   readonly template: string;
   readonly set: ReplicaSetRecord | undefined;
+  /** Why the last attempt to read the repository of a new replica set failed. */
+  readonly seedFailure?: string | undefined;
   lastCall(unit: string): HookResult | undefined;
 }
 

@@ -76,7 +76,7 @@ test("the repository is read on request and for a new dataset, but never in a fa
     0,
     "an unreadable repository is not taken for an empty one",
   );
-  assert.match(calls(), "restore latest");
+  assert.match(calls(), "snapshots");
 });
 
 test.run();

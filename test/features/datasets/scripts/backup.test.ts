@@ -5,8 +5,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { explainBackup } from "../../../../src/features/datasets/scripts/backup.ts";
 import { backupCommand } from "../../../../src/features/datasets/scripts/backup-commands.ts";
+import { explainBackup } from "../../../../src/features/datasets/scripts/backup-errors.ts";
 
 const codeOf = (said: string) => explainBackup(said, "m1").code;
 

@@ -9,7 +9,7 @@ import { repair } from "./faults.ts";
 import type { Step } from "./step.ts";
 
 /** On fit machines these commands have no reason to fail, and a step that is always refused would test nothing. */
-async function insist(site: Site, ...args: string[]) {
+export async function insist(site: Site, ...args: string[]) {
   if (!(await site.operator.attempt(...args))) throw new Stuck(`${args.join(" ")} fails on fit machines`);
 }
 

@@ -22,7 +22,7 @@ export async function claimVersion(site: Site, version: string): Promise<void> {
   });
 }
 
-async function backUpAndRestore(site: Site, source = [DB]) {
+export async function backUpAndRestore(site: Site, source = [DB]) {
   const backupBeganMs = Date.now();
   if (!(await change(site, "backup", "run", ...source))) return;
   const isVerified = await change(site, "backup", "verify", ...source);

@@ -3,10 +3,15 @@
 
 restic_open() { use_restic; repair_cache; }
 restic_init() { restic init; }
-restic_list() { restic snapshots --no-lock --json --tag="$BACKUP_TAG"; }
 restic_check() { (flock 7; restic check --no-lock --quiet) 7>>"$BACKUP_LOCK.check"; }
 restic_fetch() { restore_snapshot "$1" --no-lock --target="$2"; }
 restic_uses_hooks() { true; }
+
+restic_list() {
+  listing=$(restic snapshots --no-lock --json --tag="$BACKUP_TAG") || return
+  printf '%s\n' "$listing"
+  printf '%s\n' "$listing" | order_snapshots | cut -d' ' -f4,6
+}
 
 statistic() { echo "$statistics" | grep -o "$1\":[0-9]*" | cut -d: -f2 | grep . || echo 0; }
 

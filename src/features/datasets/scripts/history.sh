@@ -1,0 +1,66 @@
+# shellcheck shell=sh
+# The order of the snapshots in a repository. Clocks differ, so the number of the placement (the tag stay-N) counts before the time.
+# That number starts again in a new cluster or replica set, so the timeline (timeline-N) counts before both. A run begins a new
+# timeline unless its snapshot would be the last one anyway.
+#
+# The number of a timeline exceeds all earlier ones, and the times of all earlier snapshots in seconds. That places it among the
+# snapshots without such a tag, which are from earlier releases or from units outside a cluster.
+
+# Turns restic's JSON listing into lines "TIMELINE STAY TIME ID CLUSTER HOST". Without the tags, TIMELINE is the time and CLUSTER "-".
+parse_snapshots() {
+  sed 's/"short_id":"[0-9a-f]*"/&\n/g' | LC_ALL=C awk '
+    function after(prefix, absent) {
+      return match($0, prefix "[^\"]+") ? substr($0, RSTART + length(prefix), RLENGTH - length(prefix)) : absent
+    }
+    function seconds(text, part, year, days, offset) {
+      split(text, part, /[-+T:Z]/)
+      year = part[1] - (part[2] < 3)
+      days = 365 * year + int(year / 4) - int(year / 100) + int(year / 400) + int((153 * ((part[2] + 9) % 12) + 2) / 5) + part[3] - 719469
+      offset = (text ~ /[+]/ ? 1 : -1) * (60 * part[7] + part[8])
+      return 60 * (1440 * days + 60 * part[4] + part[5] - offset) + part[6]
+    }
+    /"short_id":"/ {
+      time = sprintf("%.6f", seconds(after("\"time\":\"")))
+      print after(",\"timeline-", time), after(",\"stay-", 0), time, after("\"short_id\":\""), after(",\"cluster-", "-"), after("\"hostname\":\"")
+    }'
+}
+
+# Without the tag, a timeline begins where the placement number falls. The exception is a machine whose clock was slightly ahead of
+# its successor's: its snapshots continue at their usual interval.
+infer_timelines() {
+  LC_ALL=C sort -k1,1n -k2,2n | LC_ALL=C awk '
+    $5 != "-" { timeline = ""; print; next }
+    {
+      writer = $2 " " $6
+      gap = writer in last ? $3 - last[writer] : 0
+      is_ahead = gap > 0 && gap < 2 * interval[writer] && $3 < highest_at + 3600
+      if (timeline == "" || ($2 < highest && !is_ahead)) { timeline = $1; highest = 0 }
+      if ($2 >= highest) { highest = $2; highest_at = $3 }
+      last[writer] = $3; interval[writer] = gap
+      $1 = timeline
+      print
+    }'
+}
+
+# Turns restic's JSON listing into lines "TIMELINE STAY TIME ID CLUSTER ORIGIN", oldest first. ORIGIN is "foreign" if another
+# cluster took the snapshot after this one had begun to use the repository, and otherwise "own".
+order_snapshots() {
+  parse_snapshots | infer_timelines | LC_ALL=C sort -k1,1n -k2,2n -k3,3n | awk -v cluster="${BACKUP_CLUSTER:-}" '
+    $5 == cluster { has_begun = 1 }
+    { print $1, $2, $3, $4, $5, (has_begun && $5 != cluster && $5 != "-" ? "foreign" : "own") }'
+}
+
+# next_timeline STAY NOW reads that order, and prints "TIMELINE SCOPE OTHER_CLUSTER" for a new snapshot. restic expires snapshots by
+# their time alone, so SCOPE limits it: to the "placement" while an earlier snapshot has a later time, and to the "cluster" for a
+# week after the last snapshot of another one. OTHER_CLUSTER has taken a foreign snapshot within a day.
+next_timeline() {
+  LC_ALL=C awk -v cluster="$BACKUP_CLUSTER" -v stay="$1" -v now="$2" '
+    { timeline = $1; continues = $5 == cluster && ($2 < stay || ($2 == stay && $3 <= now)) }
+    $3 > newest { newest = $3 }
+    $5 != cluster && $5 != "-" && $3 > now - 7 * 86400 { is_shared = 1 }
+    $6 == "foreign" && $3 > now - 86400 { other = $5 }
+    END {
+      if (!continues) timeline = (newest > timeline ? newest : timeline) + 1
+      printf "%.0f %s %s\n", timeline, (newest > now ? "placement" : is_shared ? "cluster" : "all"), other
+    }'
+}

@@ -1,0 +1,142 @@
+import { spawnSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { chooseSnapshot } from "../../../../src/features/datasets/decisions/restore.ts";
+import { type Snapshot, snapshotsIn } from "../../../../src/features/datasets/scripts/backup-commands.ts";
+import { programText } from "../../../../src/features/datasets/scripts/program.ts";
+
+// The programs run against a stand-in for restic, which lists the rows of the test.
+
+let root = "";
+let rows: object[] = [];
+const DAY = 1440;
+
+test.before.each(() => {
+  root = mkdtempSync(`${tmpdir()}/history-`);
+  rows = [];
+  const restic = `[ "$2" != --help ] || exit 0; echo "$@" >>${root}/calls; [ $1 != snapshots ] || cat ${root}/listing; [ $1 != restore ]`;
+  const unshare = '[ $1 = --mount ] || exit 1; shift 3; exec "$@"';
+  for (const [name, text] of Object.entries({ restic, unshare, mount: "" }))
+    writeFileSync(`${root}/${name}`, `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+});
+test.after.each(() => rmSync(root, { recursive: true }));
+
+/** Adds a snapshot, whose ID is its position. `minutes` count from now. */
+function add(minutes: number, tags: string, zoneHours = 0): void {
+  const zone = zoneHours ? `${zoneHours < 0 ? "-" : "+"}0${Math.abs(zoneHours)}:00` : "Z";
+  const time = new Date(Date.now() + 60_000 * (minutes + 60 * zoneHours)).toISOString().replace("Z", zone);
+  rows.push({ time, hostname: "m1", tags: ["app", ...tags.split(",")], short_id: String(rows.length) });
+}
+
+function run(cluster: string, program: string, args: string[], variables: object = {}) {
+  writeFileSync(`${root}/listing`, JSON.stringify(rows.toReversed()));
+  writeFileSync(`${root}/calls`, "");
+  const env = {
+    ...{
+      PATH: `${root}:${process.env["PATH"]}`,
+      BACKUP_TAG: "app",
+      BACKUP_KIND: "redis",
+      BACKUP_CLUSTER: cluster,
+    },
+    ...{ BACKUP_DIRECTORY: `${root}/data`, BACKUP_LOCK: `${root}/lock`, RESTORE_REQUEST: `${root}/request` },
+    ...{ RESTIC_CACHE_DIR: `${root}/cache`, ...variables },
+  };
+  const result = spawnSync("sh", ["-ec", programText(program), "backup", ...args], { env, encoding: "utf8" });
+  return { ...result, calls: readFileSync(`${root}/calls`, "utf8") };
+}
+
+const list = (cluster = "c"): Snapshot[] => snapshotsIn(run(cluster, "store", ["list"]).stdout);
+const order = (): string =>
+  list()
+    .map(({ id }) => id)
+    .join("");
+const expiring = (cluster: string): string =>
+  /--tag=(\S+)/.exec(run(cluster, "save", ["expire", "1", "--keep-last=1"]).calls)![1]!;
+
+/** Returns the warnings. */
+function save(cluster: string, stay: number): string {
+  mkdirSync(`${root}/data/files`, { recursive: true });
+  writeFileSync(`${root}/data.flotilla-stay`, `${stay}\n`);
+  const { status, stderr, calls } = run(cluster, "save", ["save"]);
+  assert.is(status, 0, stderr);
+  add(0, /^backup .*--tag=app,(\S+)/m.exec(calls)![1]!);
+  return stderr;
+}
+
+test("earlier releases: a rebuilt cluster follows the lost one, in any time zone", () => {
+  add(-400 * DAY, "stay-1");
+  add(-50, "stay-9", 9);
+  add(-40, "stay-1", -8);
+  add(-30, "stay-2");
+  assert.is(order(), "0123");
+});
+
+test("earlier releases: a machine whose clock is behind still follows its predecessor", () => {
+  for (const minutes of [-20, -15, -10]) add(minutes, "stay-5");
+  add(-12, "stay-14");
+  assert.is(order(), "0123");
+});
+
+test("a new cluster follows snapshots from the future, which cannot make its own expire", () => {
+  add(DAY, "stay-90");
+  save("b", 3);
+  assert.is(order(), "01");
+  assert.match(expiring("b"), /^app,stay-3,cluster-b,timeline-\d+$/);
+  rmSync(`${root}/data`, { recursive: true });
+  assert.match(run("c", "restore", ["restore"]).calls, /^restore 1 /m);
+});
+
+test("the order holds when a replica set counts from 1, and when an older leader takes a turn", () => {
+  add(-20, "stay-90,cluster-a,timeline-1");
+  add(-10, "stay-90");
+  save("a", 90);
+  save("a", 1);
+  assert.is(order(), "0123");
+});
+
+test("a lost cluster is not reported, and its snapshots expire after a week", () => {
+  for (const [days, tags] of [
+    [0.1, "app,cluster-b"],
+    [8, "app"],
+  ] as const) {
+    rows = [];
+    add(-days * DAY, "stay-90,cluster-a,timeline-1");
+    assert.is(save("b", 3) + save("b", 3), "");
+    assert.is(expiring("b"), tags);
+  }
+});
+
+test("two live clusters notice each other, and keep to their own snapshots", () => {
+  save("a", 3);
+  save("b", 3);
+  assert.match(save("a", 3), "backup-shared: the cluster b");
+  assert.match(save("b", 3), "backup-shared: the cluster a");
+  assert.equal(
+    ["a", "b", "c"].map((cluster) => chooseSnapshot(list(cluster), "latest").id),
+    ["2", "3", "3"],
+  );
+  rmSync(`${root}/data`, { recursive: true });
+  const { calls } = run("a", "restore", ["restore"], { FLOTILLA_NEWEST: "4" });
+  assert.match(calls, /^restore latest .*stay-4,cluster-a .*^restore 2 /ms);
+});
+
+test("files on a new machine supersede another cluster's snapshots only with consent", () => {
+  mkdirSync(`${root}/data/files`, { recursive: true });
+  assert.is(run("b", "restore", ["restore"]).status, 0);
+  add(-10, "stay-90,cluster-a,timeline-1");
+  assert.is(run("b", "restore", ["restore"]).status, 1);
+  assert.match(readFileSync(`${root}/request.problem`, "utf8"), "flotillactl backup restore app");
+  writeFileSync(`${root}/data.flotilla-stay`, "");
+  assert.is(run("b", "restore", ["restore"]).status, 0);
+});
+
+test("a replica set is empty only if its repository answers", () => {
+  assert.is(run("", "store", ["stage_latest"]).stdout, "staged: empty\n");
+  writeFileSync(`${root}/restic`, "#!/bin/sh\necho 'connection refused. Is there a repository' >&2; exit 1");
+  const { status, stdout } = run("", "store", ["stage_latest"]);
+  assert.equal([status, stdout], [1, ""]);
+});
+
+test.run();
