@@ -242,11 +242,17 @@ export function findProblems(cluster: ClusterView, nowMs: number = Date.now()): 
     ...unitProblems(cluster),
     ...cluster.units.flatMap((unit) => moveNotice(unit) ?? []),
     ...cluster.units.flatMap((unit) => portProblem(unit) ?? []),
+    ...cluster.units.flatMap((unit) => reachabilityProblem(unit) ?? []),
     ...cluster.units.flatMap((unit) => [...proxyProblems(unit, nowMs)]),
     ...volumes.flatMap((volume) => volumeProblem(volume) ?? []),
   ]
     .map(inUsersTerms)
     .sort((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind));
+}
+
+function reachabilityProblem({ name: unit, machine, portWarning: detail }: UnitView): Problem | undefined {
+  if (detail === undefined) return undefined;
+  return problem("port-unreachable", "may be unreachable", { unit, machine: machine ?? undefined, detail });
 }
 
 export function countReplicas(units: Iterable<UnitView>): ReadonlyMap<string, ReplicaSet> {

@@ -34,6 +34,7 @@ export const problemKinds = {
   "unit-unhealthy": "critical",
   "unit-stopped": "critical",
   "port-collision": "warning",
+  "port-unreachable": "warning",
   "unit-restarting": "warning",
   "unit-unchecked": "warning",
   "unit-waiting": "warning",

@@ -281,6 +281,7 @@ export const unitView = z.strictObject({
     .describe("the unit's template, if its instances are interchangeable and run on separate machines"),
   replication: replicationView.optional(),
   proxy: proxyView.optional(),
+  portWarning: z.string().optional().describe("why other machines cannot reach a port of the running unit"),
   runsOnce: z.literal(true).optional().describe("true for a job, which is inactive after it has succeeded"),
   failoverDelayMs: z.number().optional().describe("the unit's effective FailoverDelay=, if any"),
   unprotected: z.string().optional().describe("why the unit would start without its data after a failover"),

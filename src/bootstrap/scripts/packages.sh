@@ -54,6 +54,8 @@ finish() {
     is_ours "$unit" || continue
     case $unit in
       systemd-*) systemctl start "$unit" ;;
+      # It is no server, and runs only with firewalld.
+      netavark-firewalld-reload.service) ;;
       *@.*) ;;
       *) systemctl -q disable --now "$unit" && echo "$unit" ;;
     esac

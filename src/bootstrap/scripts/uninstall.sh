@@ -149,6 +149,8 @@ remove() {
   # Without their unit files, the guards stop without fencing. Nothing exclusive runs any more.
   systemctl daemon-reload
   systemctl stop 'flotilla-guard@*' 'flotilla-lease*' 'flotilla-held*' 'flotilla-shutdown*' 'flotilla-names*' 'flotilla*.slice'
+  # Kept containers need their rules.
+  is_staged || systemctl stop 'flotilla-firewall*'
   systemctl reset-failed 'flotilla*'
   restore_resolver
   rm -rf $run $run-{names,restore,verify} /run/systemd/logind.conf.d/zz-flotilla.conf

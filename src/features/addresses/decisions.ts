@@ -9,7 +9,7 @@ const isWildcard = (ip: string): boolean => ip === "0.0.0.0" || ip === "::";
 const isLoopback = (ip: string): boolean => ip.startsWith("127.") || ip === "::1";
 
 /** The virtual addresses of a unit's group. */
-const virtualAddressesOf = ({ catalog }: View, unit: string): string[] =>
+export const virtualAddressesOf = ({ catalog }: View, unit: string): string[] =>
   catalog.group(unit).flatMap((name) => catalog.get(name)?.flotilla.addresses.map(({ ip }) => ip) ?? []);
 
 const bindingOptions = [

@@ -7,6 +7,7 @@ export const containers: Feature = {
   options: () => import("./options.ts"),
   decisions: () => import("./decisions/hooks.ts"),
   scripts: () => import("./scripts.ts"),
+  controller: () => import("./controller.ts"),
   routes: () => import("./routes.ts"),
   commands: [
     {

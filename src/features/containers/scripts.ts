@@ -1,3 +1,4 @@
+import type { BindOperation } from "../../core/machine/link.ts";
 import { packFiles, runScript, withFiles } from "../../core/machine/script.ts";
 import type { Connection } from "../../core/machine/ssh/ssh.ts";
 import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
@@ -6,7 +7,9 @@ import { shellScript } from "../../util/shell-script.ts";
 import { parseGenerated, type QuadletFile, serviceOf } from "./options.ts";
 import { withBridges } from "./scripts/bridges.ts";
 import { withCurrentWait } from "./scripts/earlier-waits.ts";
+import { maintainFirewall } from "./scripts/firewall.ts";
 import { imageInstaller } from "./scripts/image.ts";
+import { withPruneRecovery } from "./scripts/pruned.ts";
 
 /** Where distributions put podman's generator. */
 const generators = [
@@ -78,7 +81,16 @@ export async function generateQuadlets(
   );
 }
 
+const operations = (bind: BindOperation) => ({ maintainFirewall: bind(maintainFirewall, 1) });
+
+declare module "../../core/machine/link.ts" {
+  interface MachineOperations extends ReturnType<typeof operations> {}
+}
+
 export const hooks: ScriptHooks = {
+  operations,
   bundleInstaller: imageInstaller,
-  extendUnit: (view, record, machine) => ({ record: withBridges(view, withCurrentWait(record), machine) }),
+  extendUnit: (view, record, machine) => ({
+    record: withPruneRecovery(view, withBridges(view, withCurrentWait(record), machine)),
+  }),
 };

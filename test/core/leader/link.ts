@@ -210,6 +210,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     findListeners: async (_, ports) =>
       ports.map((port) => ({ port, address: "00000000", isLoopback: false, holders: [] })),
     tryPort: async () => undefined,
+    maintainFirewall: async () => undefined,
     inspectPool: async () => undefined,
     mountUsers: async () => [...users],
     askResolver: async () => parseResolver(""),

@@ -109,6 +109,7 @@ export async function connectSimulated(
       askCopies: async () => ({ kind: "silent" }),
       findListeners: async () => [],
       tryPort: async () => undefined,
+      maintainFirewall: async () => undefined,
       measureData: async () => "",
       inspectPool: async () => undefined,
       mountUsers: async () => [],

@@ -1,0 +1,114 @@
+// Which ports of containers a machine's firewall must admit, and whether their clients can reach them.
+
+import { contextOf, valuesOf } from "../../../core/unit/parse-context.ts";
+import type { Unit } from "../../../core/unit/unit.ts";
+
+export interface PortRange {
+  /** Undefined: all addresses of the machine. */
+  readonly address: string | undefined;
+  readonly protocol: string;
+  readonly first: number;
+  readonly last: number;
+}
+
+/** Where Podman chooses the port for an item of `ports` that names none. */
+const ephemeral = { first: 32_768, last: 60_999 };
+
+/** The ports of the machine that lead to a container of a Compose project. */
+function rangesOf(unit: Unit): PortRange[] {
+  if (!unit.compose) return [];
+  return valuesOf(contextOf(unit), "X-Container", "PublishPort").map(({ text }) => {
+    const [, address, first, last = first] = /^(?:\[?(.+?)\]?:)?(\d*)(?:-(\d+))?:[^:]+$/.exec(text) ?? [];
+    return {
+      address: address === "0.0.0.0" || address === "::" ? undefined : address,
+      protocol: text.endsWith("/udp") ? "udp" : "tcp",
+      ...(first ? { first: Number(first), last: Number(last) } : ephemeral),
+    };
+  });
+}
+
+const isLoopback = ({ address = "" }: PortRange): boolean => address.startsWith("127.") || address === "::1";
+
+/** The name of a Port= that is published on loopback, and forwarded only for the machines of the cluster. */
+export const privatePortName = "route";
+
+export const privatePortOf = ({ compose, flotilla }: Unit): number | undefined =>
+  compose && flotilla.ports.find(({ name }) => name === privatePortName)?.port;
+
+export interface FirewallSettings {
+  readonly publicPorts: readonly PortRange[];
+  readonly privatePorts: readonly number[];
+  /** The addresses that may connect to the private ports. */
+  readonly machines: readonly string[];
+}
+
+/** The settings for a machine that has these containers. */
+export function firewallSettings(units: readonly Unit[], machines: readonly string[]): FirewallSettings {
+  const privatePorts = units.flatMap((unit) => privatePortOf(unit) ?? []);
+  const publicPorts = units.flatMap(rangesOf).filter((range) => !isLoopback(range));
+  return { publicPorts, privatePorts, machines: privatePorts.length > 0 ? machines : [] };
+}
+
+export interface Target {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** The TCP ports that other machines should reach, one of each range. Any other address may be on a network that they lack. */
+export function targetsOf(unit: Unit, machine: string, virtual: readonly string[]): Target[] {
+  return rangesOf(unit).flatMap(({ address: host = machine, protocol, first: port }) => {
+    const isDeclared = protocol === "tcp" && unit.flotilla.ports.some((one) => one.port === port);
+    return isDeclared && (host === machine || virtual.includes(host)) ? { host, port } : [];
+  });
+}
+
+/** The connections to a port. An undefined error is a success. */
+export interface PortProbe {
+  readonly port: number;
+  readonly peers: readonly { readonly name: string; readonly error: string | undefined }[];
+  /** From the container's own machine, which is tried only if no other one could connect. */
+  readonly localError?: string | undefined;
+}
+
+export interface PortWarning {
+  readonly message: string;
+  /** How long the fault must last to be reported. */
+  readonly afterMs: number;
+}
+
+/** Leaves time to repair the rules after a reload. */
+const REPAIR_MS = 10_000;
+const STARTING_MS = 90_000;
+
+export const unchecked = (reason: string): PortWarning => ({
+  message: `its ports could not be checked: ${reason}`,
+  afterMs: STARTING_MS,
+});
+
+/** Without its rules Podman still holds a port open, so a connection would prove nothing. */
+export const unrepaired = (reason: string): PortWarning => ({
+  message: `its firewall rules cannot be restored: ${reason}; see journalctl -u flotilla-firewall on its machine`,
+  afterMs: REPAIR_MS,
+});
+
+/** Many files publish ports that the service opens only if it is configured to, so one open port suffices. */
+export function judgeProbes(probes: readonly PortProbe[]): PortWarning | undefined {
+  const blocked = probes.filter(
+    ({ peers, localError }) => !localError && peers.length > 0 && peers.every(({ error }) => error),
+  );
+  const list = (some: readonly PortProbe[]): string => some.map(({ port }) => port).join(", ");
+  const peers = blocked[0]?.peers;
+  if (peers)
+    return {
+      message:
+        `${peers.map(({ name }) => name).join(" and ")} cannot connect to port ${list(blocked)}: ${peers[0]?.error}; ` +
+        "allow it in the provider's firewall and in the machine's forward chain " +
+        "(ufw: ufw route allow to any port CONTAINER-PORT; nftables: ct status dnat accept), or bind it to 127.0.0.1",
+      afterMs: REPAIR_MS,
+    };
+  if (probes.length === 0 || probes.some(({ localError }) => !localError)) return undefined;
+  return {
+    message: `nothing answers at port ${list(probes)}: ${probes[0]?.localError}; make the service listen on 0.0.0.0, at the container's port in ports`,
+    afterMs: STARTING_MS,
+  };
+}

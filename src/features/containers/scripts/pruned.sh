@@ -1,0 +1,15 @@
+# shellcheck shell=sh
+# pruned.sh PODMAN network|volume create --ignore OPTION... NAME: runs that command if the network or volume no longer exists.
+set -eu
+unset NOTIFY_SOCKET
+for name; do :; done
+# A new network may get another subnet, so the containers must not ask for their former addresses; see compose.sh.
+notes=/run/flotilla-compose/@$name
+if ! "$1" "$2" exists "$name"; then
+  if [ "$2" = network ] && [ -d "$notes" ]; then rm -f "$notes"/* && touch "$notes/.created"; fi
+  "$@" >/dev/null
+fi
+recalled=${RUNTIME_DIRECTORY:-/nonexistent}/@addresses
+if [ -e "$notes/.created" ] && [ -e "$recalled" ]; then
+  find "$recalled" ! -newer "$notes/.created" -exec sed -i 's/=.*/=/' {} +
+fi

@@ -1,0 +1,45 @@
+import type { UnitRecord } from "../../../core/cluster/state.ts";
+import { filesDirectory } from "../../../core/lease/paths.ts";
+import type { View } from "../../../core/schedule/view.ts";
+import { dropInMode } from "../../../core/unit/attachment.ts";
+import { shellScript } from "../../../util/shell-script.ts";
+import { isContainer } from "../options.ts";
+
+const DROP_IN = "zy-flotilla-pruned.conf";
+const SCRIPT = "flotilla-pruned.sh";
+/** Raise it when the files change, so that they are installed again. */
+const VERSION = 1;
+/** Specifiers and variables would have other values in the container's unit. */
+const creation = /^ExecStart=(\S+ (?:network|volume) create --ignore (?:[^%$\n]|%%|\$\$)+)$/m;
+
+/**
+ * `podman system prune` deletes the networks and volumes of stopped containers, whose units stay active. This drop-in creates them
+ * again before a container starts. It is not stored, so the unit's definition does not change and it does not restart.
+ */
+export function withPruneRecovery({ state, catalog }: View, record: UnitRecord): UnitRecord {
+  if (!isContainer(record.text)) return record;
+  const creators = [...catalog.requirements(record.name)]
+    .sort()
+    .flatMap((name) => state.units.get(name) ?? [])
+    .filter(({ text }) => creation.test(text));
+  if (creators.length === 0) return record;
+  const steps = creators.map(
+    ({ text }) => `ExecStartPre=-/bin/sh ${filesDirectory}/%n/${SCRIPT} ${creation.exec(text)?.[1]}\n`,
+  );
+  const script = shellScript("features/containers/scripts/pruned.sh");
+  return {
+    ...record,
+    files: [
+      ...(record.files ?? []),
+      { kind: "file", name: SCRIPT, text: script, mode: 0o600, isSecret: false },
+      {
+        kind: "drop-in",
+        name: DROP_IN,
+        text: `[Service]\n${steps.join("")}`,
+        mode: dropInMode,
+        isSecret: false,
+      },
+    ],
+    filesVersion: [record, ...creators].reduce((sum, one) => sum + (one.filesVersion ?? 0), VERSION),
+  };
+}
