@@ -46,6 +46,7 @@ export const introducedIn = {
   "project-storage": 12,
   "apply-admission": 12,
   "replica-checks": 12,
+  "earlier-definitions": 12,
   "supplied-programs": 12,
   "earlier-failures": 12,
   "slow-starts": 12,

@@ -209,7 +209,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
     endpoints: endpointsOf(leader.view, name),
     replication: replicationOf(leader, name),
     proxy: proxyOf(leader, name),
-    portWarning: leader.publishedPorts.warningOf(name),
+    portWarning: leader.publishedPorts.warningOf(name) ?? leader.healthChecks.warningOf(name),
     isWalArchiveFailing: leader.walArchives.isFailing(name) || undefined,
     isRepositoryShared: leader.snapshotCosts.isShared(name) || undefined,
     slowSnapshots: cost && { ...cost, remedy: remedyFor(leader, name) },

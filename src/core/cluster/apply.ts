@@ -133,7 +133,9 @@ function handOver(ctx: ApplyContext, { to, gains }: HandOver): Answer {
 
 function raiseFormat(ctx: ApplyContext, { to }: { to: number }): Answer {
   if (to <= ctx.state.format) return done();
+  const from = ctx.state.format;
   ctx.state.format = to;
+  for (const hooks of hooksOf("state")) hooks.formatRaised?.(ctx, from);
   // The leader must revisit every machine, to collect the facts that only the new format records.
   for (const id of ctx.state.machines.keys()) ctx.changes.machines.add(id);
   ctx.tell({ kind: "format", format: to });

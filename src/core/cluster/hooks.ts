@@ -60,6 +60,8 @@ interface PlacementHooks {
 interface ClusterHooks {
   /** The machine is lost. This is called before its units are released. */
   machineLost?(ctx: ApplyContext, machine: string): void;
+  /** The storage format has been raised from `from`. */
+  formatRaised?(ctx: ApplyContext, from: number): void;
   /** Maintenance mode has ended, so the feature can mark what it has postponed as changed. */
   maintenanceEnded?(ctx: ApplyContext): void;
   /** The fields that differ in a cluster that is restored from `old`. The old cluster may have kept running. */

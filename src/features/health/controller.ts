@@ -13,6 +13,7 @@ import type { Seen } from "../../core/reconcile/plan.ts";
 import { definitionOn, type View } from "../../core/schedule/view.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { describeError } from "../../util/error.ts";
+import { privatePortOf } from "../containers/decisions/published-ports.ts";
 import { isProxy } from "../proxy/options.ts";
 import {
   addCheckResult,
@@ -54,13 +55,14 @@ import {
   type PortHistory,
   type PortResult,
   portHealth,
+  portWarning,
   proxyMachines,
   worstHealth,
 } from "./decisions/ports.ts";
 import { activationPeriodMs, hasCompleted, hasStartLimit, wasHealthy } from "./decisions/slow-starts.ts";
 import type { Role } from "./options.ts";
 import { failuresCheck } from "./scripts.ts";
-import { healthFailureOf } from "./state.ts";
+import { healthFailureOf, isEarlierDefinition } from "./state.ts";
 
 // Port checks
 
@@ -68,6 +70,8 @@ import { healthFailureOf } from "./state.ts";
 interface PortChecks extends Part {
   /** Undefined: nothing is wrong, or the unit does not run. */
   of(unit: string, machine?: string): CheckedHealth | undefined;
+  /** A fault that does not affect the health. */
+  warningOf(unit: string): string | undefined;
 }
 
 /** One run of a unit on one machine. */
@@ -92,12 +96,25 @@ const isPortLate = (now: Situation, unit: string, { health }: CheckedHealth, run
 /** A new leader may have a failover to make, so its checks of running units wait. */
 const SETTLING_MS = 5_000;
 
+/** Units that run already must not all leave DNS and be checked at once whenever the leader changes. */
+function presumedRuns({ view, clock }: Leader): Map<string, Run> {
+  const { state } = view;
+  const runs = new Map<string, Run>();
+  for (const [unit, record] of state.units)
+    for (const machine of isBeingVerified(view, unit) ? [] : checkedMachines(view, unit)) {
+      const { generation } = state.placements.get(unit) ?? record;
+      const firstCheckAtMs = clock.now() + SETTLING_MS + runs.size * 100;
+      runs.set(`${unit} ${machine}`, { generation, isPresumed: true, firstCheckAtMs, history: noChecks });
+    }
+  return runs;
+}
+
 export function createPortChecks(context: Leader): PortChecks {
   const { view, clock, controllers, situation } = context;
   const { state, catalog } = view;
   const proxies = new Set<string>();
   /** By `UNIT MACHINE`. */
-  const runs = new Map<string, Run>();
+  const runs = presumedRuns(context);
   /** The machines on which each unit is checked. */
   const hosts = new Map<string, readonly string[]>();
 
@@ -149,9 +166,10 @@ export function createPortChecks(context: Leader): PortChecks {
   const perform = async (key: string, run: Run): Promise<void> => {
     const [name = "", machine = ""] = key.split(" ");
     const change = (apply: () => void): void => {
-      const before = JSON.stringify(healthOn(name, machine));
+      const summary = (): string => JSON.stringify([healthOn(name, machine), portWarning(run.history)]);
+      const before = summary();
       apply();
-      if (before !== JSON.stringify(healthOn(name, machine))) context.observed([name]);
+      if (before !== summary()) context.observed([name]);
     };
     const result = await checkPorts(context, {
       unit: definitionOn(view, name, machine),
@@ -163,14 +181,6 @@ export function createPortChecks(context: Leader): PortChecks {
     change(() => Object.assign(run, { history: addResult(run.history, result, clock.now()) }));
   };
   const queue = createQueue(context, { decide, perform });
-
-  // Units that run already must not all leave DNS and be checked at once whenever the leader changes.
-  for (const [unit, record] of state.units)
-    for (const machine of isBeingVerified(view, unit) ? [] : checkedMachines(view, unit)) {
-      const { generation } = state.placements.get(unit) ?? record;
-      const firstCheckAtMs = clock.now() + SETTLING_MS + runs.size * 100;
-      runs.set(`${unit} ${machine}`, { generation, isPresumed: true, firstCheckAtMs, history: noChecks });
-    }
 
   return {
     look: (changed) => {
@@ -196,6 +206,7 @@ export function createPortChecks(context: Leader): PortChecks {
           .filter((one) => one === (machine ?? one))
           .map((one) => healthOn(unit, one)),
       ),
+    warningOf: (unit) => portWarning(runOn(unit, view.homeOf(unit) ?? "")?.history ?? noChecks),
     end: queue.end,
   };
 }
@@ -245,6 +256,9 @@ async function probePorts(leader: Leader, check: PortCheck): Promise<PortResult>
   const isReady = (id: string): boolean => controllers.get(id)?.phase === "ready";
   const listeners = await link.findListeners(unit.name, checkedPorts(unit));
   const healthCheck = unit.flotilla.health?.check;
+  const mayBeLocal =
+    isEarlierDefinition(view.state, unit.name) &&
+    checkedPorts(unit).every((port) => proxyMachines(view, proxies, unit, port).length === 0);
   const ports = checkedPorts(unit).map((port) => {
     const clients = proxyMachines(view, proxies, unit, port);
     const isHealthChecked = healthCheck?.kind !== "exec" && healthCheck?.port === port;
@@ -254,6 +268,8 @@ async function probePorts(leader: Leader, check: PortCheck): Promise<PortResult>
       clients,
       isRouted: clients.length > 0,
       isHealthChecked,
+      isForwarded: port === privatePortOf(unit),
+      mayBeLocal,
       ...neighboursOf(view, unit),
     };
   });
@@ -334,7 +350,7 @@ function watchActivations(context: LeaderContext): Part & { of(unit: string): Ch
 // Health checks
 
 /** Runs the checks of HealthCheck= and Port= on the machines of the units, over the leader's connections. */
-interface HealthChecks extends Part {
+interface HealthChecks extends Part, Pick<PortChecks, "warningOf"> {
   /**
    * The health of a unit on one machine, or else on the worst one. Undefined: it has no HealthCheck=, and nothing is wrong with its
    * ports. `unknown`: it does not run, or its machine is not ready.
@@ -419,6 +435,7 @@ function createHealthChecks(context: Leader): HealthChecks {
       activations.look(units);
     },
     of: (unit, machine) => healthWith(unit, ports.of(unit, machine)),
+    warningOf: ports.warningOf,
     direct: { healthChecks: { of: directHealth } },
     end: () => {
       queue.end();

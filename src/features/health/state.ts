@@ -5,11 +5,15 @@ import type { StateHooks } from "../../core/cluster/hooks.ts";
 import { recordEarlierFailure } from "../../core/cluster/placement-history.ts";
 import { heldChanged, isHeld } from "../../core/cluster/placements.ts";
 import type { Answer, ClusterState } from "../../core/cluster/state.ts";
+import { supports } from "../../core/format.ts";
+import { wholeText } from "../../core/unit/attachment.ts";
 
 declare module "../../core/cluster/state.ts" {
   interface ClusterState {
     /** The health failures of running units, by unit. The key is stored under this name. */
     readonly ailments: Map<string, HealthFailure>;
+    /** The hashes that units with Port= had at the upgrade to format 12, by unit. */
+    readonly earlierDefinitions: Map<string, string>;
   }
 }
 
@@ -34,6 +38,11 @@ export function healthFailureOf(state: ClusterState, unit: string): HealthFailur
   if (!failure || !state.machines.has(failure.machine)) return undefined;
   return failure.generation === start?.generation ? failure : undefined;
 }
+
+/** Whether a unit is unchanged since an earlier release, which may not have checked its ports. */
+export const isEarlierDefinition = (state: ClusterState, unit: string): boolean =>
+  !supports(state, "earlier-definitions") ||
+  state.earlierDefinitions.get(unit) === state.units.get(unit)?.hash;
 
 /** Like `isHeld`, for global units, which have no placement. */
 function isHeldGlobally(state: ClusterState, { machine, bootId, units }: Held): boolean {
@@ -101,7 +110,7 @@ declare module "../../core/cluster/command.ts" {
 }
 
 export const hooks: StateHooks = {
-  initial: () => ({ ailments: new Map() }),
+  initial: () => ({ ailments: new Map(), earlierDefinitions: new Map() }),
   commands,
   wording,
   released: ({ state }, { unit, generation }) => {
@@ -109,6 +118,12 @@ export const hooks: StateHooks = {
     if (failure?.isRestarting && failure.generation === generation) recordEarlierFailure(state, unit);
     state.ailments.delete(unit);
   },
+  formatRaised: ({ state }, format) => {
+    if (supports({ format }, "earlier-definitions") || !supports(state, "earlier-definitions")) return;
+    for (const { name, hash, text, files = [] } of state.units.values())
+      if (/^\s*Port\s*=/m.test(wholeText(text, files))) state.earlierDefinitions.set(name, hash);
+  },
+  destroyed: ({ state }, unit) => void state.earlierDefinitions.delete(unit),
   noLongerGlobal: ({ state }, units) => {
     for (const unit of units) state.ailments.delete(unit);
   },

@@ -13,6 +13,8 @@ interface PortFault {
   readonly reason: string;
   /** The proxies' machines that could not connect. */
   readonly from?: readonly string[];
+  /** It ends in a warning, and the unit counts as ready. */
+  readonly isTolerated?: true;
 }
 
 interface PortFacts {
@@ -26,6 +28,10 @@ interface PortFacts {
   readonly hasLocalClients: boolean;
   /** Whether HealthCheck= connects to the port at 127.0.0.1. */
   readonly isHealthChecked: boolean;
+  /** Whether the cluster forwards connections to the port, which is meant to be on loopback. */
+  readonly isForwarded?: boolean;
+  /** Whether a listener on loopback draws only a warning. */
+  readonly mayBeLocal?: boolean;
 }
 
 /** A connection to the port at the address of the unit's machine. */
@@ -105,13 +111,18 @@ export function judgePort(facts: PortFacts, attempts: readonly Attempt[]): PortF
   if (isServed) return undefined;
   const failed = attempts.filter(({ error }) => error !== undefined);
   if (failed.length < attempts.length) return unreachable(port, failed);
-  if (isExposed)
+  if (isExposed || facts.isForwarded)
     return {
       kind: "closed",
       reason: `port ${port} accepts no connections at the machine's address: ${failed[0]?.error}`,
     };
   const advice = `make the service listen on all addresses (0.0.0.0 or ::)${facts.isRouted ? "" : ", or remove Port="}`;
-  if (own.length > 0) return { kind: "loopback", reason: `port ${port} listens on loopback only; ${advice}` };
+  if (own.length > 0)
+    return {
+      kind: "loopback",
+      reason: `port ${port} listens on loopback only; ${advice}`,
+      ...(facts.mayBeLocal && { isTolerated: true }),
+    };
   return foreign[0] ? heldBy(foreign[0]) : { kind: "closed", reason: `nothing listens on port ${port}` };
 }
 
@@ -207,6 +218,10 @@ export function nextCheckAtMs({ atMs, fault, failingMs, unable }: PortHistory, i
   return atMs + (fault ? Math.min(Math.max(failingMs / 8, 200), intervalMs / 3) : intervalMs);
 }
 
+/** A service may listen on loopback only while it starts, so a tolerated fault also delays its readiness at first. */
+export const portWarning = ({ fault, failingMs }: PortHistory): string | undefined =>
+  fault?.isTolerated && failingMs >= limitsMs.loopback ? fault.reason : undefined;
+
 /**
  * The unit's health according to its ports; undefined if nothing is wrong. With `isPresumed`, the unit counts as ready until
  * checks show otherwise.
@@ -217,6 +232,7 @@ export function portHealth(
   startPeriodMs = 0,
 ): CheckedHealth | undefined {
   const { hasPassed, fault, failingMs, unable } = history;
+  if (portWarning(history)) return undefined;
   if (fault) {
     const { kind, reason } = fault;
     const firstMs =

@@ -82,6 +82,20 @@ for (const [kind, proxy, options] of [
     assert.is(code(), "running");
   });
 
+test("a loopback listener is a warning while its definition is that of an earlier release", async () => {
+  const { world, start, requests, pass, replica, leader, code, view } = await scene();
+  world.listeners = () => [loopback];
+  replica.state.format = 10;
+  await start({ [name]: app() });
+  await leader.propose({ kind: "raise-format", to: 12 });
+  await pass(30_000);
+  assert.equal([code(), replica.state.format], ["running", 12]);
+  assert.match(view().portWarning, "loopback only");
+  await requestRollout(requests, { units: [{ name, text: app("", 2) }] }, "release");
+  await pass(60_000);
+  assert.equal([replica.state.rollouts.get(name).phase, code()], ["failed", "running"]);
+});
+
 test("a release that repairs the port is not blamed for the previous process", async () => {
   const { world, start, requests, pass, replica, machines, home, code } = await scene(UPSTREAM);
   world.listeners = () => [loopback];
