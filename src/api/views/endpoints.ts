@@ -1,6 +1,7 @@
 import type { View } from "../../core/schedule/view.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import type { NamedPort } from "../../core/unit/values.ts";
+import { privatePortOf } from "../../features/containers/decisions/published-ports.ts";
 import { urlOf } from "../../features/proxy/options.ts";
 
 /** Where clients reach a service of a Compose project. */
@@ -11,9 +12,9 @@ export function endpointsOf({ catalog, state, homeOf }: View, name: string): str
   const virtual = unit.requires.flatMap((one) => catalog.get(one)?.flotilla.addresses ?? []);
   const machine = state.machines.get(homeOf(name) ?? "");
   const hosts = virtual.length > 0 || !machine ? virtual.map(({ ip }) => ip) : [machine.address];
-  const { routes, ports } = unit.flotilla;
+  const ports = unit.flotilla.ports.filter(({ port }) => port !== privatePortOf(unit));
   return [
-    ...routes.map(urlOf),
+    ...unit.flotilla.routes.map(urlOf),
     ...ports.flatMap((port) => hosts.map((host) => formatEndpoint(boundAddressOf(unit, port) ?? host, port))),
   ];
 }

@@ -52,6 +52,7 @@ function createIndex(keysOf: (unit: Unit) => Iterable<string>) {
 const createIndexes = () => ({
   requiredBy: createIndex((unit) => unit.requires),
   tiedBy: createIndex((unit) => [...unit.fleet.machineOf, ...unit.triggers]),
+  sharers: createIndex((unit) => unit.sharedResources ?? []),
   triggeredBy: createIndex((unit) => unit.triggers),
   mountAt: createIndex(({ mount }) => (mount ? [mount.where] : [])),
   /** The units that use a path or anything below it. */
@@ -113,7 +114,8 @@ export function createCatalog(): Catalog {
     const unit = units.get(name);
     if (!unit || unit.isTemplate) return [];
     const others = [...unit.fleet.machineOf, ...triggered(name), ...targetsNamedBy(unit).filter(isTarget)];
-    const ties = known([...others, ...tiedBy.of(name)], name);
+    const sharers = unit.sharedResources?.flatMap((resource) => [...indexes.sharers.of(resource)]) ?? [];
+    const ties = known([...others, ...sharers, ...tiedBy.of(name)], name);
     return [...requirements(name), ...requirers(name), ...ties].filter((other) => !globals.has(other));
   };
   const groups = createGroups(neighbours);

@@ -63,6 +63,8 @@ export interface Unit {
   readonly requiredBy: readonly string[];
   /** Units that this socket, timer, path or automount starts; of a service, the sockets in Sockets=. */
   readonly triggers: readonly string[];
+  /** Units that name the same resource of a machine form a group, although neither needs the other. */
+  readonly sharedResources?: readonly string[];
   readonly mount: Mount | undefined;
   readonly isOneshot: boolean;
   /** Type=oneshot without RemainAfterExit=: it is done when it ends. */

@@ -177,6 +177,8 @@ function readMembership(ctx: ParseContext): Partial<Unit> {
       ? { project, service: read("X-ComposeService") }
       : membershipOf({ name, description: read("Description") ?? "" });
   if (!compose) return {};
+  const network = read("X-ComposeNetwork");
+  if (network !== undefined) return { compose, sharedResources: [`network ${network}`] };
   const values = (key: string): string[] => listOf(ctx, "X-Container", key).map(({ value }) => value);
   const hasPorts =
     values("PublishPort").length > 0 || values("Network").some((one) => /^host$|\.container$/.test(one));

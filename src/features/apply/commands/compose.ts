@@ -10,6 +10,7 @@ import { matchesUnit } from "../../../cli/units/selection.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { convertIn, type StagedProject, stageProject } from "../../containers/commands/compose.ts";
 import { surveyStorage } from "../../containers/commands/compose-storage.ts";
+import type { ProjectFiles } from "../../containers/decisions/compose/load.ts";
 import { projectOf } from "../../containers/options/compose.ts";
 import { isQuadlet, serviceOf } from "../../containers/options.ts";
 import { createBoundary, readTree, type SourceUnit, type Tree } from "./directory.ts";
@@ -48,7 +49,7 @@ export async function readComposeTree(
   const at = join(directory, file);
   const boundary = createBoundary([directory, ...allowed]);
   const present = known.filter(({ isDestroyed }) => !isDestroyed);
-  const cluster = { deployed: new Map(present.map(({ name, text = "" }) => [name, text])), isRerendering };
+  const cluster = { ...deploymentOf(present), isRerendering };
   let conversion = convertIn(directory, file, boundary, cluster);
   const members = present.filter((unit) => projectOf(unit) === conversion.name).map(({ name }) => name);
   const skipped = new Set(conversion.directories.map((path) => resolve(directory, path)));
@@ -136,6 +137,11 @@ export async function readComposeTree(
   });
   return treeOf(staged);
 }
+
+const deploymentOf = (units: readonly UnitView[]): Pick<ProjectFiles, "deployed" | "members"> => ({
+  deployed: new Map(units.map(({ name, text = "" }) => [name, text])),
+  members: new Map(units.map((unit) => [unit.name, { project: projectOf(unit), machine: unit.machine }])),
+});
 
 const hasUnits = ({ units, templates, dropIns, settings }: Tree): boolean =>
   units.length + templates.length + dropIns.length > 0 || settings !== undefined;

@@ -32,7 +32,7 @@ function dataDelayS({ data, maxDataLossMs }: FlotillaOptions): number {
 function preferData({ state, catalog }: View, units: readonly string[], scores: Map<string, number>): void {
   for (const unit of units) {
     const dataset = state.newestData.get(unit);
-    if (dataset?.copy) scores.set(dataset.copy.machine, 1);
+    if (dataset?.copy && scores.get(dataset.copy.machine) !== 2) scores.set(dataset.copy.machine, 1);
     // Format 3 recorded no datasets, only the last machine of each unit.
     const machine = dataset?.machine ?? (requiredRestoreUnitOf(catalog, unit) && state.homes.get(unit));
     if (machine) scores.set(machine, 2);

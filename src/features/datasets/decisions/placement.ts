@@ -26,6 +26,8 @@ interface Pin {
 export function dataRefusals(view: View, group: readonly string[], machine: string): Refusal[] {
   if (!supports(view.state, "datasets") || view.state.newestData.size === 0) return [];
   return group.flatMap((unit) => {
+    // An unloaded project must not hold back those that share a network with it.
+    if (view.catalog.get(unit)?.compose && !isWanted(view, unit)) return [];
     const pin = pinOf(view, unit) ?? inheritedPin(view, unit);
     return pin && pin.machine !== machine
       ? [{ machine, constraint: "MaxDataLoss=", message: pin.reason }]

@@ -9,6 +9,7 @@ import { networkOwnerOf, writeNetworks, writePorts } from "./networks.ts";
 import { warnOfProxySettings } from "./proxy-labels.ts";
 import { literal } from "./quoting.ts";
 import { warnOfResolver } from "./resolver.ts";
+import { writeRoutes } from "./routes.ts";
 import {
   environmentOf,
   hookCommands,
@@ -83,7 +84,8 @@ export function convertService(around: Surroundings, name: string, service: Valu
   if (around.replicas.has(networkOwnerOf(project, service) ?? ""))
     service.get("network_mode").refuse("cannot name a service that has replicas");
   const ports = writePorts(unit, project, service);
-  warnOfProxySettings(service, environment, ports);
+  writeRoutes(unit, project, service, ports);
+  warnOfProxySettings(project, service, environment, ports);
   const mounts = around.mounts.get(name) ?? [];
   if (networks.length > 0) unit.run("ExecStartPre", "expect_dns");
   const isReplicated = replicas !== undefined;

@@ -17,6 +17,7 @@ import {
 } from "./load.ts";
 import { readMounts, writableDirectories } from "./mounts.ts";
 import { convertNetwork } from "./networks.ts";
+import { groupingNetworks, isAnyShared } from "./shared-networks.ts";
 import { type Archive, convertVolume, type DataMount } from "./storage.ts";
 import { type OutputFile, scriptOf, UnitWriter } from "./unit.ts";
 import { forms } from "./values.ts";
@@ -97,12 +98,16 @@ export function convertProject(file: string, files: ProjectFiles, script: string
     for (const [, declared] of project.root.get(key).entries()) declared.check(scope);
   const group = convertGroup(project, machine, converted);
   const distinct = (key: "networks" | "volumes") => [...new Set(containers.flatMap((one) => one[key]))];
+  const finished = containers.map(({ unit, replicas }) =>
+    unit.finish(`${unit.stem}${replicas === undefined ? "" : "@"}.container`),
+  );
+  const texts = [group, ...finished].flatMap(([unit]) => (unit && !unit.name.includes("@") ? unit.text : []));
+  const grouping = groupingNetworks(project, distinct("networks"), texts.join(""));
+  const isJoining = !files.members?.get(`${name}.service`)?.machine && isAnyShared(project, grouping);
   const units = [
     group,
-    ...containers.map(({ unit, replicas }) =>
-      unit.finish(`${unit.stem}${replicas === undefined ? "" : "@"}.container`),
-    ),
-    ...distinct("networks").map((key) => convertNetwork(project, key)),
+    ...finished,
+    ...distinct("networks").map((key) => convertNetwork(project, key, grouping.includes(key))),
     ...distinct("volumes").map((key) => convertVolume(project, key)),
   ];
   const names = units.map(([unit], index) => (index === 0 ? `${name}.service` : serviceOf(unit?.name ?? "")));
@@ -118,7 +123,8 @@ export function convertProject(file: string, files: ProjectFiles, script: string
     files: all,
     dataMounts: converted.flatMap(({ dataMounts }) => dataMounts),
     hasDataset: Boolean(files.survey?.dataset),
-    questions,
+    // The survey also tells whether imported data keep the project from joining others.
+    questions: isJoining ? [...questions, dataDirectoryOf(name)] : questions,
     undeclaredPaths,
     archives: containers.map(({ archive }) => archive).filter(({ members }) => members.length > 0),
     builds,

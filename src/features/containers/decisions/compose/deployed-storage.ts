@@ -10,7 +10,7 @@ export interface DeployedStorage {
   readonly binds: readonly { readonly path: string; readonly target: string }[];
 }
 
-const valuesOf = (text: string, key: string): string[] =>
+export const valuesOf = (text: string, key: string): string[] =>
   text.split("\n").flatMap((line) => (line.startsWith(`${key}=`) ? line.slice(key.length + 1) : []));
 
 /** `deployed` has the texts of units by name. */

@@ -21,6 +21,11 @@ export interface Entry {
   readonly isEmpty: boolean;
 }
 
+interface Member {
+  readonly project: string | undefined;
+  readonly machine: { readonly id: string; readonly name?: string | null | undefined } | null;
+}
+
 /** The project's directory. Paths are relative to it. Its methods throw a FlotillaError for a path that cannot be read. */
 export interface ProjectFiles {
   /** The name of the directory. */
@@ -30,6 +35,8 @@ export interface ProjectFiles {
   readonly imageVolumes?: ReadonlyMap<string, readonly string[]> | undefined;
   /** The texts of the units in the cluster, by name. */
   readonly deployed?: ReadonlyMap<string, string> | undefined;
+  /** The projects and machines of those units. */
+  readonly members?: ReadonlyMap<string, Member> | undefined;
   /** What the machines have at the paths in `Conversion.questions`. */
   readonly survey?: StorageSurvey | undefined;
   /** Units of earlier releases are to be converted like new ones. */

@@ -1,14 +1,13 @@
 import { parseAddress } from "../../../addresses/options.ts";
+import { keepsEarlierForm } from "./earlier.ts";
 import type { Project } from "./load.ts";
 import { literal, quote } from "./quoting.ts";
+import { definedSettings, networkNameOf } from "./shared-networks.ts";
 import { type OutputFile, UnitWriter } from "./unit.ts";
 import { type Form, forms, type Value } from "./values.ts";
 
 const address: Form = [/^[\da-f.:/-]+$/i, "an address"];
 const hostName: Form = [/^[\w.-]+$/, "a host name"];
-
-export const route: Form = [/^(http:\/\/)?[a-z\d.-]+(\/[\w./~-]*)?$/i, "[http://]HOST[/PREFIX]"];
-export const isProxyPort = (port: number): boolean => port === 80 || port === 443;
 
 /** The service whose network this one uses. */
 export function networkOwnerOf(
@@ -25,18 +24,19 @@ export function networkOwnerOf(
 /** Connects a container of the group to its networks, and returns their keys. `aliases` are its names there. */
 export function writeNetworks(
   unit: UnitWriter,
-  { name: project, root, services }: Project,
+  whole: Project,
   service: Value,
   aliases: readonly string[],
   container: string,
 ): string[] {
+  const { name: project, root, services } = whole;
   const mode = service.get("network_mode");
   const text = mode.text([
     /^(host|none|bridge|(service|container):.+)$/,
     "host, none, bridge, service:NAME or container:NAME",
   ]);
   if (text !== undefined) {
-    const other = networkOwnerOf({ name: project, services }, service);
+    const other = networkOwnerOf(whole, service);
     if (other === undefined && text.includes(":"))
       mode.refuse(
         "names a container of another project, which may run on another machine; add its file under include",
@@ -55,7 +55,7 @@ export function writeNetworks(
       .entries()
       .map(([key]) => key),
   ]);
-  const names = joined.map(([key]) => networkNameOf({ name: project, root }, key));
+  const names = joined.map(([key]) => networkNameOf(whole, key));
   for (const [index, [key, settings]] of joined.entries()) {
     if (!forms.name[0].test(key) || !declared.has(key)) settings.refuse("is not declared under networks");
     const option = (name: string, values: readonly string[]) => values.map((value) => `${name}=${value}`);
@@ -74,30 +74,28 @@ export function writeNetworks(
   unit.add("Service", "EnvironmentFile", "-%t/flotilla-compose/%N/@addresses");
   unit.run("ExecStartPost", "note_addresses", container);
   for (const alias of aliases) unit.option("NetworkAlias", "network-alias", alias);
+  // Compose's name for the container.
+  if (!service.get("container_name").isSet && !keepsEarlierForm(whole, unit.stem))
+    unit.option("NetworkAlias", "network-alias", `${unit.stem}-1`);
   return joined.map(([key]) => key);
 }
 
-/** A network's name in Podman. */
-function networkNameOf({ name: project, root }: Pick<Project, "name" | "root">, key: string): string {
-  const network = root.get("networks").get(key);
-  return (
-    network.get("name").text(forms.name) ?? (network.get("external").boolean() ? key : `${project}-${key}`)
-  );
-}
-
-export function convertNetwork({ name: project, root }: Project, key: string): OutputFile[] {
+/** With `isGrouping`, the project runs on one machine with the other users of the network. */
+export function convertNetwork(whole: Project, key: string, isGrouping: boolean): OutputFile[] {
+  const { name: project, root } = whole;
   const network = root.get("networks").get(key).check("network");
   const unit = new UnitWriter(project, `${project}-${key}`);
   const isExternal = network.get("external").boolean();
-  const name = networkNameOf({ name: project, root }, key);
-  if (isExternal)
-    network
-      .get("external")
-      .warn("joins only containers that happen to run on the same machine as the project");
+  const name = networkNameOf(whole, key);
   if (network.get("driver").oneOf("bridge", "overlay") === "overlay")
     network.get("driver").warn("is replaced by bridge, because the project runs on one machine");
   unit.identify("Network", key);
   unit.add("Network", "NetworkName", name);
+  if (isGrouping) unit.add("Unit", "X-ComposeNetwork", name);
+  if (isExternal && !keepsEarlierForm(whole, `${unit.stem}-network`)) {
+    unit.add("Unit", "X-ComposeExternal", "yes");
+    for (const [option, value] of definedSettings(whole, name)) unit.add("Network", option, value);
+  }
   // For the addresses of its containers; see recall_addresses in compose.sh.
   unit.add("Service", "RuntimeDirectory", `flotilla-compose/@${name}`);
   if (network.get("internal").boolean()) unit.add("Network", "Internal", "true");
@@ -114,7 +112,7 @@ export function convertNetwork({ name: project, root }: Project, key: string): O
     unit.add("Network", "Label", quote(literal(`${label}=${value.text() ?? ""}`)));
   // Quadlet keeps a network that exists, so changed settings would never take effect.
   if (!isExternal && !network.get("name").isSet)
-    unit.add("Service", "ExecStopPost", `-podman network rm ${unit.stem}`);
+    unit.add("Service", "ExecStopPost", `-podman network rm ${name}`);
   // While no container uses it, it could otherwise move away, and the next one could not be added.
   unit.add("X-Fleet", "MachineOf", `${project}.service`);
   return unit.finish(`${unit.stem}.network`);
@@ -139,9 +137,9 @@ function writeDriverOptions(unit: UnitWriter, options: Value): void {
   }
 }
 
-/** A port of the machine that leads to a container. */
+/** A TCP port of the machine that leads to a container. */
 export interface Published {
-  readonly name: string;
+  /** 0 if Podman chooses it. */
   readonly port: number;
   readonly target: number;
   /** Whether a proxy on another machine can connect to it. */
@@ -157,6 +155,14 @@ function portText(item: Value): string {
   return `${ip}:${published}:${item.get("target").text()}/${protocol}`;
 }
 
+export const isProxyPort = (port: number): boolean => port === 80 || port === 443;
+
+export const publishesProxyPort = (service: Value): boolean =>
+  service
+    .get("ports")
+    .items()
+    .some((item) => isProxyPort(Number(shortPort.exec(portText(item))?.[2])));
+
 function rangeOf(text: string): { readonly first: number; readonly count: number } | undefined {
   const [, from, to = from] = /^(\d{1,5})(?:-(\d{1,5}))?$/.exec(text) ?? [];
   const [first, last] = [Number(from), Number(to)];
@@ -166,7 +172,7 @@ function rangeOf(text: string): { readonly first: number; readonly count: number
 /** Of a longer range, only the first ports are reserved. */
 const RESERVED_MAX = 16;
 
-/** Publishes and reserves the ports of a container, and routes host names to one of them. */
+/** Publishes and reserves the ports of a container. */
 export function writePorts(unit: UnitWriter, { root }: Project, service: Value): Published[] {
   const virtual = root
     .get("x-flotilla")
@@ -176,7 +182,7 @@ export function writePorts(unit: UnitWriter, { root }: Project, service: Value):
   const isPinned = root.get("x-flotilla").get("machine").isSet;
   const isHost = service.get("network_mode").text() === "host";
   if (isHost && service.get("ports").isSet) service.get("ports").warn("is ignored with network_mode: host");
-  const ports = (isHost ? [] : service.get("ports").items()).flatMap((item): Published[] => {
+  return (isHost ? [] : service.get("ports").items()).flatMap((item): Published[] => {
     const [, ip = "", given = "", inside = "", kind = "tcp"] = shortPort.exec(portText(item)) ?? [];
     const choice = rangeOf(given);
     const isChoice = choice !== undefined && choice.count > 1 && rangeOf(inside)?.count === 1;
@@ -195,37 +201,12 @@ export function writePorts(unit: UnitWriter, { root }: Project, service: Value):
     if (!isPinned && !isVirtual && !/^(|0\.0\.0\.0|127\..*|\[::1?\])$/.test(bound))
       item.warn("is bound to an address that other machines may lack after a failover; remove the address");
     // The cluster publishes a Port= at the machine's address.
-    if (!from || /^(127\.|\[::1\])/.test(bound)) return [];
-    return Array.from({ length: Math.min(from.count, RESERVED_MAX) }, (_, index) => {
-      const [port, target] = [from.first + index, to.first + index];
-      unit.add("X-Flotilla", "Port", `${protocol}-${port}:${port}${suffix}`);
-      return { name: `${protocol}-${port}`, port, target, isRoutable: protocol === "tcp" && !isVirtual };
+    const isReserved = from !== undefined && !/^(127\.|\[::1\])/.test(bound);
+    const ports = Array.from({ length: Math.min(to.count, RESERVED_MAX) }, (_, index) => {
+      const [port, target] = [from ? from.first + index : 0, to.first + index];
+      if (isReserved) unit.add("X-Flotilla", "Port", `${protocol}-${port}:${port}${suffix}`);
+      return { port, target, isRoutable: isReserved && !isVirtual };
     });
+    return protocol === "tcp" ? ports : [];
   });
-  writeRoutes(unit, service.get("x-flotilla"), ports, isHost);
-  return ports;
-}
-
-function writeRoutes(
-  unit: UnitWriter,
-  extension: Value,
-  ports: readonly Published[],
-  isHost: boolean,
-): undefined {
-  const [routes, chosen] = [extension.get("routes"), extension.get("port")];
-  const hosts = routes.texts(route);
-  const wanted = chosen.count();
-  if (hosts.length === 0) return chosen.isSet ? chosen.warn("is ignored without routes") : undefined;
-  if (isHost && wanted) unit.add("X-Flotilla", "Port", `tcp-${wanted}:${wanted}`);
-  const found =
-    isHost && wanted
-      ? { name: `tcp-${wanted}`, port: wanted }
-      : ports.find(({ target, isRoutable }) => isRoutable && (wanted ?? target) === target);
-  if (!found)
-    return routes.refuse(`needs a port that the proxies can reach: add "8080:${wanted ?? 80}" to ports`);
-  if (isProxyPort(found.port))
-    routes.warn(
-      `leads to port ${found.port}, which the proxy occupies on its machines; publish another port`,
-    );
-  for (const host of hosts) unit.add("X-Flotilla", "Route", `${host}=${found.name}`);
 }

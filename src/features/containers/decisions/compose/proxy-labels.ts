@@ -1,5 +1,7 @@
 import type { Text } from "./document.ts";
-import { isProxyPort, type Published, route } from "./networks.ts";
+import type { Project } from "./load.ts";
+import { type Published, publishesProxyPort } from "./networks.ts";
+import { exposedPorts, route, whyUnroutable } from "./routes.ts";
 import type { Value } from "./values.ts";
 
 // Traefik, nginx-proxy and caddy-docker-proxy read labels and variables through Docker's socket, which no machine has.
@@ -32,6 +34,7 @@ function routesOf(rule: string): string[] {
 
 /** Warns of settings for a proxy, and names the keys that replace them. */
 export function warnOfProxySettings(
+  project: Project,
   service: Value,
   environment: ReadonlyMap<string, Text>,
   ports: readonly Published[],
@@ -65,27 +68,28 @@ export function warnOfProxySettings(
   const routes = new Set(
     found.map((one) => one.replace(/\/$/, "")).filter((one) => route[0].test(one) && !/\.(\/|$)/.test(one)),
   );
-  const exposed = service.get("expose").node;
   const port = [
     ...texts(portLabel),
     ...texts(/^caddy.*reverse_proxy$/).map((text) => /upstreams\D*(\d+)/.exec(text)?.[1]),
     variable("VIRTUAL_PORT"),
-    ...(exposed?.kind === "list" ? exposed.items.map((one) => one.kind === "text" && one.text) : []),
-    ports.find(({ isRoutable }) => isRoutable)?.target,
+    ...exposedPorts(service),
+    ports[0]?.target,
   ]
     .map(Number)
     .find((one) => one > 0);
   const target = port ?? 80;
-  const isReachable =
-    service.get("network_mode").text() === "host" ||
-    ports.some((one) => one.isRoutable && one.target === target && !isProxyPort(one.port));
+  const occupied = [...project.services].flatMap(([name, one]) => (publishesProxyPort(one) ? name : []));
+  const remedy = whyUnroutable(project, service);
   service.warn(
     [
       `has ${variable("VIRTUAL_HOST") ? "VIRTUAL_HOST" : "labels for a proxy"}, which no proxy can read here; add `,
       `x-flotilla: { routes: [${[...routes].join(", ") || "HOST"}], port: ${target} }`,
-      isReachable ? "" : ` and ports: ["${target < 1_024 ? target + 8_000 : target}:${target}"]`,
       port === undefined ? ", if it listens on port 80" : "",
       new Set(texts(portLabel)).size > 1 ? ", without the hosts of its other ports" : "",
+      remedy ? `; ${remedy}` : "",
+      occupied.length > 0
+        ? `; the cluster's proxy needs ports 80 and 443, so remove those from ${occupied.join(", ")}`
+        : "",
     ].join(""),
   );
 }

@@ -1,0 +1,92 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { isQuadlet, serviceOf } from "../../../../../src/features/containers/options.ts";
+import { convert, web } from "./project.ts";
+
+/** A cluster, to which `apply` adds a project on a machine. */
+function createCluster() {
+  const [deployed, members] = [new Map(), new Map()];
+  const apply = (project: string, machine: string, text: string, more = {}) => {
+    const result = convert(
+      { "compose.yaml": `name: ${project}\n${text}` },
+      {},
+      {},
+      { deployed, members, ...more },
+    );
+    for (const { name, text } of result.files) {
+      const unit = isQuadlet(name) ? serviceOf(name) : name;
+      deployed.set(unit, text);
+      members.set(unit, { project, machine: { id: machine } });
+    }
+    return result;
+  };
+  return { apply, deployed };
+}
+const joining = (network: string, ...lines: string[]): string =>
+  `${web("networks: [shared]", ...lines)}networks: { shared: { external: true, name: ${network} } }\n`;
+
+for (const name of ["front_default", "front-default"])
+  test(`a project joins ${name} with the settings of its definition, which does not change`, () => {
+    const { apply } = createCluster();
+    const text = `${web()}networks: { default: { ipam: { config: [{ subnet: 10.9.0.0/24 }] } } }`;
+    const { files } = apply("front", "m1", text);
+    const { values, reports } = apply("back", "m1", joining(name));
+    assert.equal(
+      [
+        ...["NetworkName", "X-ComposeNetwork", "Subnet"].flatMap((key) => values("back-shared.network", key)),
+        ...reports,
+      ],
+      ["front_default", "front_default", "10.9.0.0/24"],
+    );
+    assert.equal(apply("front", "m1", text).files, files);
+  });
+
+test("a project that cannot run with the others stays apart, with the remedy", () => {
+  const { apply } = createCluster();
+  apply("front", "m1", joining("proxy", 'ports: ["81:80"]'));
+  apply("placed", "m2", web());
+  const survey = { found: [], unanswered: [], dataset: { machine: { id: "m2" } } };
+  for (const [project, text, remedy, more] of [
+    ["placed", joining("proxy"), "flotillactl move placed m1"],
+    ["imported", joining("proxy"), "flotillactl move imported m1", { survey }],
+    ["rival", joining("proxy", 'ports: ["81:80"]'), "both publish port 81"],
+    ["picky", `${joining("proxy")}x-flotilla: { metadata: [disk=ssd] }`, "needs disk=ssd"],
+  ]) {
+    const { values, reports } = apply(project, "m2", text, more);
+    assert.equal(values(`${project}-shared.network`, "X-ComposeNetwork"), []);
+    assert.match(reports.join(), remedy);
+  }
+});
+
+test("a network of release 0.6.0 keeps its name, also when it is rendered again while another project uses it", () => {
+  const { apply, deployed } = createCluster();
+  apply("front", "m1", web());
+  deployed.set("front-default-network.service", "NetworkName=front-default\n");
+  const { values, reports } = apply("back", "m1", joining("front_default"));
+  assert.equal(values("back-shared.network", "NetworkName"), ["front-default"]);
+  assert.match(reports.join(), "--rerender");
+  assert.equal(apply("front", "m1", web()).values("front-default.network", "X-ComposeNetwork"), []);
+  const again = apply("front", "m1", web(), { isRerendering: true });
+  assert.equal(
+    [again.values("front-default.network", "X-ComposeNetwork"), again.reports],
+    [["front-default"], []],
+  );
+});
+
+for (const line of ["expose: [3000]", 'ports: ["127.0.0.1:81:3000"]', 'ports: ["3000"]'])
+  test(`a route with ${line} gets a loopback port that no other unit has, and keeps it`, () => {
+    const { apply, deployed } = createCluster();
+    const published = () =>
+      apply("shop", "m1", web(line, "x-flotilla: { routes: [a.test] }"))
+        .values("shop-web.container", "PublishPort")
+        .at(-1);
+    const first = published();
+    assert.match(first, /^127\.0\.0\.1:6\d{4}:3000$/);
+    deployed.set("other.service", deployed.get("shop-web.service")).delete("shop-web.service");
+    const second = published();
+    assert.is.not(second, first);
+    deployed.delete("other.service");
+    assert.is(published(), second);
+  });
+
+test.run();
