@@ -67,7 +67,12 @@ async function expectServed(limitMs = 40_000): Promise<void> {
       page(own.address, 8080),
       page(own.address, 80),
       page(other.address, 80),
-      runInProject(home, "second", "app", "busybox timeout 3 busybox wget -qO- front-app-1").catch(String),
+      runInProject(
+        home,
+        "second",
+        "app",
+        "busybox timeout 3 busybox wget -qO- front-app-1.front_default",
+      ).catch(String),
     ]);
     return seen.map((text) => text.trim()).join() === "front,second,second,front";
   };

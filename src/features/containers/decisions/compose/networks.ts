@@ -56,11 +56,19 @@ export function writeNetworks(
       .map(([key]) => key),
   ]);
   const names = joined.map(([key]) => networkNameOf(whole, key));
+  const isEarlier = keepsEarlierForm(whole, unit.stem);
+  const composeName = service.get("container_name").isSet ? container : `${unit.stem}-1`;
   for (const [index, [key, settings]] of joined.entries()) {
     if (!forms.name[0].test(key) || !declared.has(key)) settings.refuse("is not declared under networks");
     const option = (name: string, values: readonly string[]) => values.map((value) => `${name}=${value}`);
+    const own = settings.check("service.networks").get("aliases").texts(hostName);
+    // Docker also resolves NAME.NETWORK.
+    const all = [...new Set([...aliases, composeName, ...own])].flatMap((one) => [
+      one,
+      `${one}.${names[index]}`,
+    ]);
     const options = [
-      ...option("alias", settings.check("service.networks").get("aliases").texts(hostName)),
+      ...option("alias", isEarlier ? own : all),
       ...option("ip", settings.get("ipv4_address").texts(address)),
       ...option("ip6", settings.get("ipv6_address").texts(address)),
       ...option("mac", settings.get("mac_address").texts(address)),
@@ -73,10 +81,8 @@ export function writeNetworks(
   unit.run("ExecStartPre", "recall_addresses", ...names);
   unit.add("Service", "EnvironmentFile", "-%t/flotilla-compose/%N/@addresses");
   unit.run("ExecStartPost", "note_addresses", container);
-  for (const alias of aliases) unit.option("NetworkAlias", "network-alias", alias);
-  // Compose's name for the container.
-  if (!service.get("container_name").isSet && !keepsEarlierForm(whole, unit.stem))
-    unit.option("NetworkAlias", "network-alias", `${unit.stem}-1`);
+  // This option replaces the aliases of each network.
+  if (isEarlier) for (const alias of aliases) unit.option("NetworkAlias", "network-alias", alias);
   return joined.map(([key]) => key);
 }
 

@@ -30,7 +30,8 @@ test("a project is one group, whose unit has the data and names no container", (
   assert.equal([values("shop.service", "Data"), values("shop.service", "DataStandby")], [[data], ["yes"]]);
   for (const name of ["db", "migrate", "web"]) {
     const of = (key: string): string[] => values(`shop-${name}.container`, key);
-    assert.equal([of("Requires"), of("Exclusive"), of("NetworkAlias")], [["shop.service"], ["yes"], [name]]);
+    assert.equal([of("Requires"), of("Exclusive")], [["shop.service"], ["yes"]]);
+    assert.match(of("Network").join(), `:alias=${name},alias=${name}.shop_default,alias=shop-${name}-1,`);
     assert.is(projectOf({ name: `shop-${name}.service`, description: of("Description").join() }), "shop");
   }
   assert.equal(values("shop-db.container", "Image"), ["docker.io/library/mariadb:11"]);
@@ -169,7 +170,7 @@ test("what would run differently than it is written is refused or warned of", ()
     [web("depends_on: [web]"), /^error .*cycle/],
     [web("depends_on: [db]"), /^error .*does not exist/],
     [web("ports: ['80-90:80-81']"), /^error .*same length/],
-    [web("x-flotilla: { routes: [a.org] }"), /^error .*needs a port/],
+    [web("x-flotilla: { routes: [a.org] }"), /^error .*needs the port/],
     [web("command: a 'b"), /^error .*quote/],
     [web("init: maybe"), /^error .*true or false/],
     [`${web()}  default-network: { image: a }`, /^error .*named shop-default-network.service/],

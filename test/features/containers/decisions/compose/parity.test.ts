@@ -157,18 +157,17 @@ test("the lines that replace a proxy's settings work as they are printed", () =>
       "a.test=tcp-3000",
       "b.test/b=tcp-3000",
     ],
-    ["labels: ['traefik.frontend.rule=Host:a.test']", "a.test=tcp-8080"],
+    ["labels: ['traefik.frontend.rule=Host:a.test']", "a.test=tcp-80"],
     ["labels: { caddy: a.test, caddy.reverse_proxy: '{{upstreams 5000}}' }", "a.test=tcp-5000"],
-    [
-      "environment: { VIRTUAL_HOST: 'a.test, b.test', VIRTUAL_PORT: 81 }",
-      "a.test=tcp-8081",
-      "b.test=tcp-8081",
-    ],
+    ["environment: { VIRTUAL_HOST: 'a.test, b.test', VIRTUAL_PORT: 81 }", "a.test=tcp-81", "b.test=tcp-81"],
   ] as const) {
-    const [, ...lines] =
-      /add (x-flotilla: \{.*\}) and (ports: \[.*\])/.exec(accept(web(given)).warnings) ?? [];
+    const [, ...lines] = /add (x-flotilla: \{.*\})/.exec(accept(web(given)).warnings) ?? [];
     const { values, warnings } = accept(web(given, ...lines));
-    assert.equal([values(unit, "Route"), warnings], [routes, ""]);
+    const target = values(unit, "PublishPort").join().split(":").at(-1);
+    assert.equal(
+      [values(unit, "Route").map((one) => one.replace("=route", `=tcp-${target}`)), warnings],
+      [routes, ""],
+    );
   }
 });
 
