@@ -33,7 +33,7 @@ import {
 import { parseUnitWith } from "../../src/core/unit/unit.ts";
 import { checkRequest } from "../../src/features/apply/routes/hooks.ts";
 import { type RebootsAnswer, rebootPlanQuery, rebootRequest } from "../../src/features/maintenance/routes.ts";
-import { rollbackRequest } from "../../src/features/rollouts/routes.ts";
+import { rollbackRequest } from "../../src/features/rollouts/routes/hooks.ts";
 import { releaseVolumeRequest } from "../../src/features/volumes/routes/hooks.ts";
 import { volumes } from "../features/volumes/commands/volumes.ts";
 import { past, pastOf, returnOf, revisionsOf } from "./past.ts";

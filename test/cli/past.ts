@@ -1,7 +1,7 @@
 import type { EventView } from "../../src/api/contract/member.ts";
 import type { HistoryAnswer, HistoryEntryView } from "../../src/api/contract/unit.ts";
 import { whyBack } from "../../src/core/cluster/placement-history.ts";
-import type { RevisionsAnswer } from "../../src/features/rollouts/routes.ts";
+import type { RevisionsAnswer } from "../../src/features/rollouts/routes/hooks.ts";
 
 // What has happened in the fake cluster: always the same, so that the transcript can show it.
 

@@ -6,7 +6,7 @@ import type { MachineLink } from "../../core/machine/link.ts";
 import { wantedOn } from "../../core/reconcile/wanted.ts";
 import { definitionOn } from "../../core/schedule/view.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { DRAIN_MS } from "../rollouts/decisions.ts";
+import { DRAIN_MS } from "../rollouts/decisions/hooks.ts";
 import {
   describeUpstreams,
   droppedUnits,

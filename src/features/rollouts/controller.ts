@@ -32,7 +32,7 @@ import {
   type RolloutFacts,
   reversal,
   targetOf,
-} from "./decisions.ts";
+} from "./decisions/hooks.ts";
 import { isRestart, isUnderWay, type Rollout, type RolloutProgress } from "./state/hooks.ts";
 
 declare module "../../core/leader/leader.ts" {

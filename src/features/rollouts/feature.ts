@@ -5,10 +5,10 @@ export const rollouts: Feature = {
   name: "rollouts",
   options: () => import("./options.ts"),
   state: () => import("./state/hooks.ts"),
-  decisions: () => import("./decisions.ts"),
+  decisions: () => import("./decisions/hooks.ts"),
   controller: () => import("./controller.ts"),
   requests: () => import("./requests.ts"),
-  routes: () => import("./routes.ts"),
+  routes: () => import("./routes/hooks.ts"),
   commands: [
     {
       name: "rollback",

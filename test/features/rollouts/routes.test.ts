@@ -4,7 +4,7 @@ import {
   type RevisionsAnswer,
   revisionsAnswer,
   rollbackAnswer,
-} from "../../../src/features/rollouts/routes.ts";
+} from "../../../src/features/rollouts/routes/hooks.ts";
 import { served } from "../../api/served.ts";
 
 const name = "a.service";

@@ -15,7 +15,7 @@ import { failuresAmong, type UnitFailure } from "../../../cli/units/wait.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { failuresOf, followRollout, rolloutFailed } from "../../rollouts/commands/follow.ts";
-import type { RolloutView } from "../../rollouts/routes.ts";
+import type { RolloutView } from "../../rollouts/routes/hooks.ts";
 import { describeEnd } from "./describe.ts";
 import { type Change, compareDefinitions, type Plan, replacedBy } from "./plan.ts";
 import {

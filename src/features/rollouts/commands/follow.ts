@@ -7,7 +7,7 @@ import type { Session } from "../../../cli/session.ts";
 import { throwOnFailures } from "../../../cli/units/failures.ts";
 import { failuresAmong, type UnitFailure } from "../../../cli/units/wait.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import type { RolloutView } from "../routes.ts";
+import type { RolloutView } from "../routes/hooks.ts";
 
 type StepView = RolloutView["steps"][number];
 

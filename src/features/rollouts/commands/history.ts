@@ -6,7 +6,7 @@ import { formatTable } from "../../../cli/output/table.ts";
 import { printJson, printLines, show } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { selectUnits } from "../../../cli/units/selection.ts";
-import type { RevisionsAnswer, RevisionView } from "../routes.ts";
+import type { RevisionsAnswer, RevisionView } from "../routes/hooks.ts";
 import { revisionNotFound } from "../state/revisions.ts";
 import { differenceOfRevisions, isCurrent } from "./revision.ts";
 

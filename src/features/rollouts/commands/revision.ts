@@ -1,6 +1,6 @@
 import { InvalidArgumentError } from "commander";
 import { differenceOfFiles, unifiedDiff } from "../../../cli/output/diff.ts";
-import type { RevisionView } from "../routes.ts";
+import type { RevisionView } from "../routes/hooks.ts";
 
 /** Two revisions to compare. `to` defaults to the current one. */
 export interface Comparison {

@@ -11,7 +11,7 @@ import { canRoll } from "../../../compat/commands/earlier-members.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { isProject, otherMembersOf } from "../../containers/commands/compose-project.ts";
-import type { RevisionsAnswer, RevisionView } from "../routes.ts";
+import type { RevisionsAnswer, RevisionView } from "../routes/hooks.ts";
 import { revisionNotFound } from "../state/revisions.ts";
 import { completeRollout, followRollout, rolloutsOver } from "./follow.ts";
 import { differenceOfRevisions, isCurrent, revisionIn } from "./revision.ts";

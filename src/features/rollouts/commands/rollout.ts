@@ -6,7 +6,7 @@ import { formatTable } from "../../../cli/output/table.ts";
 import { muffle, print, printJson, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { expectRollouts } from "../../../compat/commands/earlier-members.ts";
-import type { RolloutView } from "../routes.ts";
+import type { RolloutView } from "../routes/hooks.ts";
 import { describeActivity, followRollout, isInProgress } from "./follow.ts";
 
 interface StatusOptions {

@@ -215,7 +215,7 @@ export interface RolloutProgress {
   /** The steps of the current phase. */
   readonly steps: readonly RolloutStep[];
   readonly position: number;
-  /** decisions.ts describes the phases and stages. */
+  /** decisions/hooks.ts describes the phases and stages. */
   readonly stage: "waiting" | "draining" | "verifying";
 }
 

@@ -4,7 +4,7 @@ import { runProblem } from "../../../../src/api/contract/health.ts";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { judge } from "../../../../src/cli/units/wait.ts";
 import { requestRollout } from "../../../../src/features/rollouts/requests.ts";
-import { hooks } from "../../../../src/features/rollouts/routes.ts";
+import { hooks } from "../../../../src/features/rollouts/routes/hooks.ts";
 import { sleep } from "../../../../src/util/clock.ts";
 import { leading } from "../../../core/leader/leading.ts";
 

@@ -12,7 +12,7 @@ export const rolloutMutants: Readonly<Record<string, Mutant>> = {
   "step-not-verified": ofScene(
     "rollouts",
     edit("a step ends only when its units are up", /two copies together/, [
-      "features/rollouts/decisions.ts",
+      "features/rollouts/decisions/hooks.ts",
       "const conditions = conditionsOf(facts, step);\n  if (conditions.some(",
       "const conditions = [];\n  if (conditions.some(",
     ]),

@@ -1,6 +1,6 @@
 // Good and bad releases of two applications behind one proxy.
 import { readFileSync, writeFileSync } from "node:fs";
-import type { RolloutView } from "../../../../src/features/rollouts/routes.ts";
+import type { RolloutView } from "../../../../src/features/rollouts/routes/hooks.ts";
 import { change, WEB_FILE } from "../directory.ts";
 import { askReplicas, judge, Stuck } from "../judge.ts";
 import { applicationsOf } from "../setup.ts";

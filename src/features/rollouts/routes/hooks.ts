@@ -7,26 +7,26 @@ import {
   type Of,
   revision,
   unitName,
-} from "../../api/contract/common.ts";
-import { UNITS_PER_REQUEST_MAX } from "../../api/contract/parts.ts";
+} from "../../../api/contract/common.ts";
+import { UNITS_PER_REQUEST_MAX } from "../../../api/contract/parts.ts";
 import {
   fileView,
   restartRequest,
   revisionAnswer,
   submitAnswer,
   submitRequest,
-} from "../../api/contract/unit.ts";
-import type { RouteHooks } from "../../api/hooks.ts";
-import { type Leading, machineRefOf, revisionAfter, revisionOf } from "../../api/routes/leading.ts";
-import { verifyGiven, withFileWarnings } from "../../api/routes/unit.ts";
-import { route } from "../../api/server/route.ts";
-import { hideValues } from "../../api/views/unit-cache.ts";
-import type { UnitRecord } from "../../core/cluster/state.ts";
-import type { Attachment } from "../../core/unit/attachment.ts";
-import { FlotillaError } from "../../util/error.ts";
-import { requestRollback, requestRollout } from "./requests.ts";
-import { isRestart, isUnderWay, type Rollout, type RolloutStep } from "./state/hooks.ts";
-import { type KnownRevision, presentRevision, previousOf, revisionsOf } from "./state/revisions.ts";
+} from "../../../api/contract/unit.ts";
+import type { RouteHooks } from "../../../api/hooks.ts";
+import { type Leading, machineRefOf, revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
+import { verifyGiven, withFileWarnings } from "../../../api/routes/unit.ts";
+import { route } from "../../../api/server/route.ts";
+import { hideValues } from "../../../api/views/unit-cache.ts";
+import type { UnitRecord } from "../../../core/cluster/state.ts";
+import type { Attachment } from "../../../core/unit/attachment.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { requestRollback, requestRollout } from "../requests.ts";
+import { isRestart, isUnderWay, type Rollout, type RolloutStep } from "../state/hooks.ts";
+import { type KnownRevision, presentRevision, previousOf, revisionsOf } from "../state/revisions.ts";
 
 const number = z.int().min(1);
 
@@ -261,7 +261,7 @@ function viewRollout(leading: Leading, rollout: Rollout): RolloutView {
   };
 }
 
-declare module "../../api/hooks.ts" {
+declare module "../../../api/hooks.ts" {
   interface RouteLists {
     readonly rollouts: typeof routes;
   }

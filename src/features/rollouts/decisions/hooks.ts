@@ -1,13 +1,13 @@
-import type { Definition, UnitRecord } from "../../core/cluster/state.ts";
-import type { Situation } from "../../core/leader/decisions/situation.ts";
-import { statusOn } from "../../core/leader/decisions/status.ts";
-import type { DecisionHooks } from "../../core/schedule/hooks.ts";
-import type { View } from "../../core/schedule/view.ts";
-import { parseUnitName } from "../../core/unit/name.ts";
-import { holdsMs, isFailure, type UnitStatus } from "../../core/unit/status.ts";
-import { isPart } from "../../core/unit/unit.ts";
-import { isRestart, type Rollout, type RolloutProgress, type RolloutStep } from "./state/hooks.ts";
-import { isSame } from "./state/revisions.ts";
+import type { Definition, UnitRecord } from "../../../core/cluster/state.ts";
+import type { Situation } from "../../../core/leader/decisions/situation.ts";
+import { statusOn } from "../../../core/leader/decisions/status.ts";
+import type { DecisionHooks } from "../../../core/schedule/hooks.ts";
+import type { View } from "../../../core/schedule/view.ts";
+import { parseUnitName } from "../../../core/unit/name.ts";
+import { holdsMs, isFailure, type UnitStatus } from "../../../core/unit/status.ts";
+import { isPart } from "../../../core/unit/unit.ts";
+import { isRestart, type Rollout, type RolloutProgress, type RolloutStep } from "../state/hooks.ts";
+import { isSame } from "../state/revisions.ts";
 
 /*
  * The state machine of a rollout.
