@@ -47,6 +47,7 @@ export const introducedIn = {
   "apply-admission": 12,
   "replica-checks": 12,
   "earlier-definitions": 12,
+  "restore-points": 12,
   "supplied-programs": 12,
   "earlier-failures": 12,
   "slow-starts": 12,

@@ -6,6 +6,7 @@ import {
   unitStatus,
 } from "../../core/unit/status.ts";
 import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";
+import { projectOf } from "../../features/containers/options/compose.ts";
 import type { BackupView } from "../../features/datasets/routes/backup-view.ts";
 import { poolProblem } from "../../features/datasets/routes/pool.ts";
 import { walArchiveProblems } from "../../features/datasets/routes/wal-archives.ts";
@@ -155,9 +156,12 @@ export function* dataProblems(
   if (undone)
     yield problem("unit-rolled-back", "was rolled back", {
       unit,
-      detail: `the new revision did not start: ${undone.reason}`,
+      detail: `the new revision did not start: ${undone.reason}${undone.hasSnapshot ? `; ${dataRollbackHint(view)}` : ""}`,
     });
 }
+
+export const dataRollbackHint = (unit: UnitView): string =>
+  `if the release has changed the data, run flotillactl rollback ${projectOf(unit) ?? unit.name} --data`;
 
 /** A healthy standby must not hide that the backups to the repository fail. */
 function* archiveProblems(unit: string, archive: BackupView, isStopped: boolean): Generator<Problem> {

@@ -255,7 +255,11 @@ export const unitView = z.strictObject({
       "true while a new revision is being verified; the unit is rolled back if the revision does not start",
     ),
   undone: z
-    .strictObject({ hash: z.string(), reason: z.string() })
+    .strictObject({
+      hash: z.string(),
+      reason: z.string(),
+      hasSnapshot: z.literal(true).optional().describe("the data can be rolled back too"),
+    })
     .optional()
     .describe(
       "the revision that failed to start and was rolled back; absent after the next request for the unit",

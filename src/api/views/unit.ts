@@ -28,6 +28,7 @@ import { healthFailureOf } from "../../features/health/state.ts";
 import { proxyOf } from "../../features/proxy/routes/view.ts";
 import { isSettled } from "../../features/replica-sets/decisions/status.ts";
 import { templateOfPrimaryUnit } from "../../features/replica-sets/options.ts";
+import { hasRestorePoint } from "../../features/rollouts/state/restore-points.ts";
 import { storageConstraint } from "../../features/volumes/decisions.ts";
 import type { Observed, Reason, UnitView } from "../contract/unit.ts";
 import { refer } from "../routes/leading.ts";
@@ -214,7 +215,10 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
     isRepositoryShared: leader.snapshotCosts.isShared(name) || undefined,
     slowSnapshots: cost && { ...cost, remedy: remedyFor(leader, name) },
     trial: record?.trial ? (true as const) : undefined,
-    undone: record?.undone,
+    undone: record?.undone && {
+      ...record.undone,
+      ...(hasRestorePoint(leader.view.state, record) && { hasSnapshot: true as const }),
+    },
   });
 }
 

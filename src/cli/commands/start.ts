@@ -7,6 +7,7 @@ import { otherMembersOf } from "../../features/containers/commands/compose-proje
 import { isContainer, isQuadlet } from "../../features/containers/options.ts";
 import { expandReplicaSets, tellFindings } from "../../features/replica-sets/commands/replica-set.ts";
 import { completeRollout } from "../../features/rollouts/commands/follow.ts";
+import { snapshotBeforeRelease } from "../../features/rollouts/commands/release-snapshot.ts";
 import { FlotillaError } from "../../util/error.ts";
 import {
   addSourceOptions,
@@ -69,6 +70,13 @@ export async function runStartVerb(
     await (await import("../../features/artifacts/commands/deliver.ts")).deliverArtifacts(session, found);
   }
 
+  if (isReplacing) {
+    const released = found.filter((one) => !one.known || isDifferent(one));
+    await snapshotBeforeRelease(
+      session,
+      released.flatMap(({ local }) => local?.unit ?? []),
+    );
+  }
   const rest = options.rolling ? await roll(session, found, asSubmitted, options) : found;
   const all = verb === "submit" ? rest : await withProjects(session, rest);
   // fleet's load stops running units. Ours leaves them running.

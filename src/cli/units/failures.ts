@@ -1,4 +1,4 @@
-import { statusOn } from "../../api/contract/health.ts";
+import { dataRollbackHint, statusOn } from "../../api/contract/health.ts";
 import type { Reason, UnitView } from "../../api/contract/unit.ts";
 import { describeFailedStart } from "../../core/unit/status.ts";
 import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";
@@ -125,7 +125,8 @@ export function failureError(
       [describe(failure, timeoutMs), ...(words.get(failure.name) ?? []).map((line) => `    ${line}`)].flat(),
     ),
   ];
-  const hint = hintFor(failures);
+  const restorable = failures.find(({ unit }) => unit?.undone?.hasSnapshot)?.unit;
+  const hint = hintFor(failures) + (restorable ? `; ${dataRollbackHint(restorable)}` : "");
   const code = isTimeout ? "timed-out" : undone.length > 0 ? "replace-undone" : "unit-not-reached";
   return new FlotillaError(code, lines.join("\n"), { hint });
 }

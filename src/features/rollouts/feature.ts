@@ -15,7 +15,7 @@ export const rollouts: Feature = {
       group: "units",
       before: "scale",
       summary: "roll a unit back to an earlier revision",
-      examples: ["web.service --dry-run", "web.service", "web.service 3", "web@.service"],
+      examples: ["web.service --dry-run", "web.service", "web.service 3", "web@.service", "shop --data"],
       load: () => import("./commands/rollback.ts"),
     },
     {

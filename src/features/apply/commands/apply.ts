@@ -15,6 +15,7 @@ import { FlotillaError } from "../../../util/error.ts";
 import { deliverArtifacts } from "../../artifacts/commands/deliver.ts";
 import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
 import { tellFindings } from "../../replica-sets/commands/replica-set.ts";
+import { snapshotBeforeRelease } from "../../rollouts/commands/release-snapshot.ts";
 import { isDifferent } from "./describe.ts";
 import { describeEndpoints } from "./endpoints.ts";
 import { execute } from "./execute.ts";
@@ -85,6 +86,11 @@ async function applySurvey(
     session,
     units.map((local) => ({ name: local.unit.name, known: known.get(local.unit.name), local })),
   ).catch(rethrowFor(units));
+  const released = plan.changes.filter(({ contents }) => contents === "new" || contents === "changed");
+  await snapshotBeforeRelease(
+    session,
+    released.map(({ local }) => local.unit),
+  );
   await tryEach([
     () => {
       const work = execute(session, plan, stages, timeoutMs, warnings);

@@ -202,7 +202,7 @@ export async function restoreBackup(session: Session, unit: string, options: Res
   tellPreviousData();
 }
 
-const tellPreviousData = (): void =>
+export const tellPreviousData = (): void =>
   tell("The previous data is kept next to the data directory, with the suffix .before-TIMESTAMP.");
 
 /** The first snapshot after `time` has the WAL for it. */
@@ -314,7 +314,7 @@ async function restartWithSnapshot(
   });
 }
 
-const restoredSnapshot = async ({ client }: Session, unit: string): Promise<string> =>
+export const restoredSnapshot = async ({ client }: Session, unit: string): Promise<string> =>
   (await requestBackup(client, { unit, do: "asked" })).output.trim();
 
 /** Withdraws the request, so that the unit starts with the data that it had. The cluster may be trying to start it already. */

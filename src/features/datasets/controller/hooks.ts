@@ -30,6 +30,7 @@ import { type BackupOperation, snapshotsIn } from "../scripts/backup-commands.ts
 import { dataOf, leftDirectoriesOf, noteLastPlacement } from "../scripts/data-marks.ts";
 import { accessFiles } from "../scripts/storage.ts";
 import { commitsSnapshots } from "../scripts/supplied-programs.ts";
+import { pinHoldersOf } from "../state/pins.ts";
 import { secureData } from "./moves.ts";
 import { followSnapshotCosts } from "./snapshot-costs.ts";
 import { followWalArchives } from "./wal-archives.ts";
@@ -330,6 +331,8 @@ function createDatasets(context: LeaderContext): Part {
     look: (changed) => {
       const names = [...changed];
       for (const { keys, copy } of state.newestData.values()) if (keys && copy) standbys.add(copy.machine);
+      for (const unit of state.pinnedSnapshots.keys())
+        for (const machine of pinHoldersOf(state, unit)) standbys.add(machine);
       grants.look([...standbys, ...names.filter((name) => state.machines.has(name))]);
       if (state.newestData.size === 0) return;
       const units = names.some((name) => state.machines.has(name))

@@ -12,6 +12,7 @@ import type { View } from "../../../core/schedule/view.ts";
 import { type Attachment, fileMode } from "../../../core/unit/attachment.ts";
 import { archivedBy } from "../options/data.ts";
 import type { DatasetPaths, NewestData, Superseded } from "../state/dataset.ts";
+import { pinHoldersOf } from "../state/pins.ts";
 import { declaredPaths, maxDataLossMs } from "./data-loss.ts";
 import { whyWaiting } from "./placement.ts";
 import { specOf } from "./spec.ts";
@@ -284,7 +285,9 @@ export function withReplicationKey(view: View, record: UnitRecord): UnitRecord {
 /** The grants that `machine` must have at `wallMs`. It must have no others. */
 export function grantsOn(view: View, machine: string, wallMs: number): Grant[] {
   return [...view.state.newestData].flatMap(([unit, { keys, paths, copy, fallback }]) => {
-    const isStandby = copy?.machine === machine || fallback?.copy.machine === machine;
+    const isStandby = [copy?.machine, fallback?.copy.machine, ...pinHoldersOf(view.state, unit)].includes(
+      machine,
+    );
     if (!keys || !paths || !isStandby || !needsKey(view, unit)) return [];
     const former = keys.former !== undefined && wallMs < keys.since + OVERLAP_MS ? [keys.former] : [];
     return [{ unit, paths, keys: [keys.current.public, keys.next.public, ...former] }];

@@ -10,6 +10,7 @@ import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { requestElection, restoreRequest } from "../../replica-sets/requests.ts";
 import { recordVerification } from "../controller/hooks.ts";
+import { locateSnapshot } from "../controller/pins.ts";
 import { checkRestoreInto, chooseSnapshot, mountsNeededBy, restoreTargetOf } from "../decisions/restore.ts";
 import { type BackupRoles, backupRolesOf, recordOf, snapshotSpecOf, verifierOf } from "../decisions/spec.ts";
 import { archivedBy, derivedNames } from "../options/data.ts";
@@ -30,7 +31,11 @@ const backupRequest = z.strictObject({
     .describe(
       "`ask`: restore the snapshot at the next start, or at once for a replica set; `asked`: report which requested snapshot was restored; `withdraw`: cancel `ask`",
     ),
-  snapshot: snapshotId.optional().describe("for `verify` and `ask`; default: the latest snapshot"),
+  snapshot: snapshotId
+    .optional()
+    .describe(
+      "for `verify` and `ask`; default: the latest snapshot. For `list`: read the replica that has this snapshot of a release",
+    ),
   time: z.iso
     .datetime({ offset: true })
     .optional()
@@ -119,8 +124,9 @@ export const backupRoutes = [
         output: "",
         snapshots: [],
       };
+      const from = body.do === "verify" ? undefined : locateSnapshot(leading.leader, by, body.snapshot);
       const find = async () =>
-        chooseSnapshot(snapshotsIn(await perform({ do: "list" })), body.snapshot ?? "latest");
+        chooseSnapshot(snapshotsIn(await perform({ do: "list", from })), body.snapshot ?? "latest");
       switch (body.do) {
         case "run": {
           expectRunning(leading, backupRoles, home.id);
@@ -134,7 +140,7 @@ export const backupRoutes = [
           return {
             ...known,
             ...viewBackup(leading.leader.view, recordOf(backupRoles)),
-            snapshots: snapshotsIn(await perform({ do: "list" })),
+            snapshots: snapshotsIn(await perform({ do: "list", from })),
           };
         case "init":
           return { ...known, output: await perform({ do: "init" }) };
@@ -163,7 +169,7 @@ export const backupRoutes = [
           } else {
             const { clients } = leading.leader;
             clients.expectWaiting(key);
-            await perform({ do: "ask", restore, ...wanted });
+            await perform({ do: "ask", restore, from, ...wanted });
             if (clients.hasLeft(key)) await perform({ do: "withdraw", restore });
             clients.expectWaiting(key);
           }

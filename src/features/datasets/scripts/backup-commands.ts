@@ -6,7 +6,8 @@ import { programText, programWithInput } from "./program.ts";
 
 /** An operation on the backups of a service, which runs on its machine. */
 export type BackupOperation =
-  | { readonly do: "init" | "list" | "run" }
+  | { readonly do: "init" | "run" }
+  | { readonly do: "list"; readonly from?: FormerStandby | undefined }
   /**
    * With `attempt`, it runs at low priority, and is skipped if that attempt has already succeeded. With `restore`, it uses the
    * repository, secret and hook of that restore unit.
@@ -20,6 +21,7 @@ export type BackupOperation =
   /** Requests a snapshot from the restore unit. `asked` reads the result, and `withdraw` cancels the request. */
   | {
       readonly do: "ask";
+      readonly from?: FormerStandby | undefined;
       readonly restore: string;
       readonly snapshot: string;
       readonly time?: string | undefined;
@@ -30,6 +32,13 @@ export type BackupOperation =
   | { readonly do: "asked" | "withdraw"; readonly restore: string }
   /** The later steps of a restore into another service, on the machine of that service. */
   | ({ readonly do: "swap" | "keep" | "revert" } & IntoTarget);
+
+/** A machine whose replica is read instead of the standby's. Both fields are empty for the service's own machine. */
+export interface FormerStandby {
+  /** As in BACKUP_HOST. */
+  readonly host: string;
+  readonly hostKey: string;
+}
 
 /** The service that receives the snapshot of another. */
 export interface IntoTarget {
@@ -81,8 +90,9 @@ export function backupCommand(unit: string, operation: BackupOperation, limitS: 
     call("in_unit", unit, String(limitS), programText("store"), options, restore, ...args);
   switch (operation.do) {
     case "init":
+      return inUnit("", "", "init");
     case "list":
-      return inUnit("", "", operation.do);
+      return inUnit("", "", "list", ...(operation.from ? [operation.from.host, operation.from.hostKey] : []));
     case "verify": {
       const { snapshot, attempt = "", restore = "" } = operation;
       return inUnit(
@@ -112,7 +122,7 @@ export function backupCommand(unit: string, operation: BackupOperation, limitS: 
         "ask",
         `${restoreDirectory}/${operation.restore}`,
         operation.snapshot,
-        ...(archivedBy(unit) ? [operation.time ?? "", "archive"] : operation.time ? [operation.time] : []),
+        ...requestDetails(unit, operation.time, operation.from),
       );
     case "asked":
     case "withdraw":
@@ -125,6 +135,13 @@ export function backupCommand(unit: string, operation: BackupOperation, limitS: 
       return call("in_unit", unit, String(limitS), programText("into"), "", settings, ...step);
     }
   }
+}
+
+/** The lines of a restore request that follow the snapshot. */
+function requestDetails(unit: string, time = "", from?: FormerStandby): string[] {
+  if (archivedBy(unit)) return [time, "archive"];
+  if (from) return [time, "standby", from.host, from.hostKey];
+  return time ? [time] : [];
 }
 
 /** The commands for both machines. The output of `send` is the input of `receive`. */

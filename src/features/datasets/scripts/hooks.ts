@@ -3,7 +3,8 @@ import type { ScriptHooks } from "../../../core/reconcile/hooks.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
 import { finalBackupBy, finalBackupUnitsOf, isBackupLeaving } from "../decisions/final-backup.ts";
 import { withReplicationKey } from "../decisions/replication.ts";
-import { isDerived } from "../options/data.ts";
+import { archivedBy, isDerived } from "../options/data.ts";
+import { pinsOf } from "../state/pins.ts";
 import { dataSteps, markData, noteLastPlacement, noteMissedRuns, restoreProblemPath } from "./data-marks.ts";
 import { measureData } from "./measure.ts";
 import { checkReplica, flushReplica } from "./replica-check.ts";
@@ -45,6 +46,9 @@ export const hooks: ScriptHooks = {
     const supplied = backup || restores ? withSuppliedPrograms(given) : { record: given, steps: [] };
     const record = withReplicationKey(view, supplied.record);
     const { environment, steps } = dataSteps(view, given.name, machine);
+    const pinned = backup
+      ? pinsOf(view.state, archivedBy(given.name) ?? backup.of).filter(({ by }) => by === given.name)
+      : [];
     const isFinal = finalBackupBy(view, given.name, machine)?.isDue === true;
     return {
       record,
@@ -53,6 +57,7 @@ export const hooks: ScriptHooks = {
         ...environment,
         ...(backup || restores ? [`BACKUP_CLUSTER=${view.state.cluster.slice(0, 8)}`] : []),
         ...(record === supplied.record ? [] : ["BACKUP_RESTRICTED=yes"]),
+        ...(pinned.length > 0 ? [`BACKUP_PINNED=${pinned.map(({ id }) => id).join(":")}`] : []),
         ...(isFinal ? ["BACKUP_STOPPED=yes"] : []),
       ],
     };

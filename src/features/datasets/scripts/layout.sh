@@ -77,3 +77,10 @@ expect_path_mounted() {
 
 # The dataset lacks the files of a directory that was unmounted, or whose import has failed.
 expect_paths_mounted() { [ -z "${BACKUP_MOUNTS:-}" ] || each_path expect_path_mounted; }
+
+# use_standby HOST HOST_KEY. The snapshot of a release stays on the machine that was the standby then. An empty HOST is this machine.
+use_standby() { export BACKUP_HOST="$1" BACKUP_HOST_KEY="$2" BACKUP_COPY="${BACKUP_COPY:-0}"; }
+
+use_requested_standby() {
+  [ "$(sed -n 3p "$RESTORE_REQUEST")" != standby ] || use_standby "$(sed -n 4p "$RESTORE_REQUEST")" "$(sed -n 5p "$RESTORE_REQUEST")"
+}

@@ -75,7 +75,7 @@ run() {
   show_journal --unit="$1" --since="@$since" --lines=50
 }
 
-# ask REQUEST_FILE SNAPSHOT [TIME [archive]]
+# ask REQUEST_FILE SNAPSHOT [TIME [archive | standby HOST HOST_KEY]]
 ask() {
   request=$1
   shift

@@ -70,6 +70,7 @@ download_last_placement() {
 
 # A marker file becomes part of the request: it holds for the retries of this request, and for no later request.
 read_request() {
+  use_requested_standby
   id=$(sed -n 1p "$request") time=$(sed -n 2p "$request")
   [ "$BACKUP_KIND" = postgresql ] && [ -z "${RESTORE_AFTER:-}" ] && [ -e "$directory.restore-time" ] || return 0
   [ -n "$time" ] || time=$(dd if="$directory.restore-time" iflag=nofollow status=none)

@@ -186,6 +186,13 @@ save() {
   on_standby commit snapshot
 }
 
+# unpinned POLICY... prints the expired snapshots that are not in $BACKUP_PINNED. restic can spare only tags, and a new tag changes
+# the ID. Its JSON output has no IDs before 0.17.
+unpinned() {
+  plan=$(query forget --dry-run --no-lock --compact --group-by= --tag="$(expiring_tags)" "$@") || return
+  printf '%s\n' "$plan" | sed -nE '/^remove [0-9]+ snapshots/,$ s/^([0-9a-f]{8}) .*/\1/p' | without "$(echo "$BACKUP_PINNED" | tr : '\n')"
+}
+
 # expire MINUTES POLICY... forgets old snapshots, and prunes every MINUTES. It is skipped while a snapshot is being read.
 expire() {
   use_restic
@@ -195,8 +202,15 @@ expire() {
   prune=''
   [ -n "$(find "$BACKUP_LOCK.pruned" -mmin "-$1" 2>/dev/null)" ] || prune=--prune
   shift
+  if [ -n "${BACKUP_PINNED:-}" ]; then
+    ids=$(unpinned "$@")
+    [ -n "$ids" ] || return 0
+    # shellcheck disable=SC2086 # IDs are words
+    set -- $ids
+  else set -- --group-by= --tag="$(expiring_tags)" "$@"
+  fi
   [ -z "$prune" ] || on_standby retain
-  if ! with_exclusive_lock forget --quiet --group-by= --tag="$(expiring_tags)" $prune "$@"; then
+  if ! with_exclusive_lock forget --quiet $prune "$@"; then
     echo "warning: old snapshots are kept until the other process has released its lock" >&2
     return
   fi

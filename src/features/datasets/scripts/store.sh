@@ -22,7 +22,9 @@ init() {
   method init
 }
 
+# list [HOST HOST_KEY]
 list() {
+  [ $# = 0 ] || use_standby "$@"
   method open
   method list
 }

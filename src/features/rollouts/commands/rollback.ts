@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import type { Client } from "../../../api/client/client.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
-import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../../../cli/arguments/change-options.ts";
+import { addWaitOptions, timeoutMsOf } from "../../../cli/arguments/change-options.ts";
 import { followRestart } from "../../../cli/commands/restart.ts";
 import { tellOnInterrupt } from "../../../cli/exit.ts";
 import { muffle, print, printJson, printLines, tell } from "../../../cli/output/terminal.ts";
@@ -15,11 +15,7 @@ import type { RevisionsAnswer, RevisionView } from "../routes/hooks.ts";
 import { revisionNotFound } from "../state/revisions.ts";
 import { completeRollout, followRollout, rolloutsOver } from "./follow.ts";
 import { differenceOfRevisions, isCurrent, revisionIn } from "./revision.ts";
-
-interface Options extends WaitOptions {
-  readonly dryRun?: boolean;
-  readonly json?: boolean;
-}
+import { type RollbackOptions, rollBackWithData } from "./rollback-data.ts";
 
 interface UnitHistory extends Pick<RevisionsAnswer, "revisions" | "previous"> {
   readonly unit: UnitView;
@@ -39,13 +35,14 @@ interface UnitRollback {
 async function rollback(
   given: string,
   revision: number | undefined,
-  options: Options,
+  options: RollbackOptions,
   command: Command,
 ): Promise<void> {
   const session = await openSession(command);
   const { client } = session;
   const { dryRun = false, json } = options;
   if (json) muffle();
+  if (options.data) return rollBackWithData(session, given, revision, options);
   const named = await selectUnits(client, [given]);
   const isOfProject = named.length === 1 && revision === undefined && named.some(isProject);
   const units = isOfProject ? await lastReleaseOf(client, named) : named;
@@ -114,7 +111,7 @@ async function performRollbacks(
   session: Session,
   rollbacks: readonly UnitRollback[],
   isRolling: boolean,
-  options: Options,
+  options: RollbackOptions,
 ): Promise<void> {
   const { client } = session;
   const asked = `the rollback of ${rollbacks.map(({ unit }) => unit.name).join(", ")} may already have been requested`;
@@ -165,7 +162,7 @@ async function planRollbacks(
 async function revertRollouts(
   session: Session,
   units: readonly UnitView[],
-  options: Options,
+  options: RollbackOptions,
 ): Promise<boolean> {
   const rollouts = (
     await rolloutsOver(
@@ -252,12 +249,14 @@ function releasesIn(selected: readonly UnitView[], all: readonly UnitView[]): Un
 
 export function define(command: Command): void {
   command
-    .argument("<unit>", "unit name, or a quoted glob pattern such as 'app@*'")
+    .argument("<unit>", "unit or Compose project, or a quoted glob pattern such as 'app@*'")
     .argument(
       "[revision]",
       "revision number from history --contents (default: the previous revision)",
       revisionIn,
     )
+    .option("--data", "also restore the snapshot that was taken before the release, discarding later writes")
+    .option("-y, --yes", "with --data: do not ask for confirmation")
     .option("--dry-run", "show the differences without rolling back")
     .option("--json", "print each unit with its old, restored and new revision numbers as JSON")
     .addHelpText(

@@ -27,6 +27,7 @@ import { FlotillaError } from "../../../util/error.ts";
 import { requestRollback, requestRollout } from "../requests.ts";
 import { isRestart, isUnderWay, type Rollout, type RolloutStep } from "../state/hooks.ts";
 import { type KnownRevision, presentRevision, previousOf, revisionsOf } from "../state/revisions.ts";
+import { restorePointRoutes } from "./restore-points.ts";
 
 const number = z.int().min(1);
 
@@ -166,6 +167,7 @@ const routes = [
       return { ...revisionOf(leading), units: numbers };
     },
   }),
+  ...restorePointRoutes,
   route("GET /v1/rollouts", "read", {
     summary: "List the current and the most recent rollouts",
     answer: rolloutsAnswer,

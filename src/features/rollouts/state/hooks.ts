@@ -14,6 +14,7 @@ import type { Answer, ClusterState, Definition, Desired, UnitRecord } from "../.
 import { type SetDesired, type Submit, setDesired, submit } from "../../../core/cluster/units.ts";
 import { supports } from "../../../core/format.ts";
 import { hasPrimaryHook } from "../../replica-sets/options.ts";
+import { forgetInRestorePoints, recordRestorePoints } from "./restore-points.ts";
 import {
   type FormerRevision,
   forgetRevisions,
@@ -373,6 +374,7 @@ const nameRollout = ({ unit, isRestart }: EventFields["rollout-started"]): strin
 const commands = {
   "rollout-begin": request(beginRollout, { format: 10 }),
   "rollout-advance": request(advanceRollout, { format: 10 }),
+  "restore-points": request(recordRestorePoints, { format: 12 }),
   "end-trial": decision(endVerification),
 };
 
@@ -387,6 +389,7 @@ export const hooks: StateHooks = {
     formerRevisions: new Map(),
     formerContents: new Map(),
     formerCharacters: 0,
+    restorePoints: new Map(),
   }),
   commands,
   wording,
@@ -397,6 +400,7 @@ export const hooks: StateHooks = {
   }),
   destroyed: ({ state }, unit) => {
     forgetRevisions(state, unit);
+    forgetInRestorePoints(state, unit);
     // A rollout in progress continues with its other units.
     const rollout = state.rollouts.get(unit);
     if (rollout && !isUnderWay(rollout)) state.rollouts.delete(unit);

@@ -5,7 +5,7 @@ import type { ClusterState, Definition, Desired, UnitRecord } from "../../../cor
 import { FlotillaError } from "../../../util/error.ts";
 
 /** The maximum number of revisions of one unit, including the current one. */
-const REVISIONS_MAX = 10;
+export const REVISIONS_MAX = 10;
 /** In earlier formats, the same log entries record no revisions. */
 const REVISIONS_FORMAT = 6;
 
@@ -29,7 +29,7 @@ export interface FormerRevision extends Revision {
 
 /** An earlier definition. Equal definitions are stored once, even if they belong to different units. */
 export interface SharedDefinition extends Definition {
-  /** The number of revisions that refer to it. */
+  /** The number of revisions and restore points that refer to it. */
   readonly uses: number;
 }
 
@@ -40,7 +40,7 @@ export const isSame = (one: Definition, other: Definition): boolean =>
   one.text === other.text && JSON.stringify(one.files ?? []) === JSON.stringify(other.files ?? []);
 
 /** The key depends on secrets, so it is never shown. */
-const keyOf = ({ text, files = [] }: Pick<Definition, "text" | "files">): string =>
+export const keyOf = ({ text, files = [] }: Pick<Definition, "text" | "files">): string =>
   createHash("sha256")
     .update(JSON.stringify([text, files]))
     .digest("base64url");
@@ -49,7 +49,7 @@ const lengthOf = ({ text, files = [] }: Definition): number =>
   files.reduce((length, file) => length + file.text.length, text.length);
 
 /** Adds a reference to a definition, and returns its key. */
-function share(state: ClusterState, { text, hash, files }: Definition): string {
+export function share(state: ClusterState, { text, hash, files }: Definition): string {
   const contents = { text, hash, ...(files === undefined ? {} : { files }) };
   const key = keyOf(contents);
   const known = state.formerContents.get(key);
@@ -59,7 +59,7 @@ function share(state: ClusterState, { text, hash, files }: Definition): string {
 }
 
 /** Removes a reference to a definition. */
-function unshare(state: ClusterState, key: string): void {
+export function unshare(state: ClusterState, key: string): void {
   const known = state.formerContents.get(key);
   if (known && known.uses > 1) state.formerContents.set(key, { ...known, uses: known.uses - 1 });
   else if (known) {
@@ -166,7 +166,7 @@ function archive(state: ClusterState, known: UnitRecord, revision: Omit<FormerRe
   formerRevisions.set(known.name, kept);
   const first = before.find(({ notKept }) => notKept !== undefined) ?? before[0];
   if (first && kept.length >= REVISIONS_MAX) drop(state, known.name, first);
-  while (state.formerCharacters > FORMER_CHARACTERS_MAX) {
+  while (state.formerCharacters > FORMER_CHARACTERS_MAX && formerRevisions.size > 0) {
     const [unit, [oldest]] = formerRevisions.entries().next().value as [string, [FormerRevision]];
     drop(state, unit, oldest);
   }

@@ -1,0 +1,24 @@
+import type { ClusterState } from "../../../core/cluster/state.ts";
+
+declare module "../../../core/cluster/state.ts" {
+  interface ClusterState {
+    /** The snapshots that retention spares, by service. */
+    readonly pinnedSnapshots: Map<string, readonly PinnedSnapshot[]>;
+  }
+}
+
+export interface PinnedSnapshot {
+  readonly id: string;
+  /** ISO 8601. */
+  readonly time: string;
+  /** The backup unit that took it. */
+  readonly by: string;
+  /** The machines that have it, also after another standby was chosen. Empty if it is in a repository. */
+  readonly machines: readonly string[];
+}
+
+export const pinsOf = (state: ClusterState, service: string): readonly PinnedSnapshot[] =>
+  state.pinnedSnapshots.get(service) ?? [];
+
+export const pinHoldersOf = (state: ClusterState, service: string): string[] =>
+  pinsOf(state, service).flatMap(({ machines }) => machines);

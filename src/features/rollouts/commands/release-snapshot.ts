@@ -1,0 +1,49 @@
+import { tellOnInterrupt } from "../../../cli/exit.ts";
+import { showProgress, tell } from "../../../cli/output/terminal.ts";
+import type { Session } from "../../../cli/session.ts";
+import { supports } from "../../../core/format.ts";
+import type { Unit } from "../../../core/unit/unit.ts";
+import { projectOf } from "../../containers/options/compose.ts";
+import type { ReleasedUnit } from "../decisions/restore-points.ts";
+
+/** The limit for each step of a snapshot. A shorter --timeout is meant for the start of units. */
+const LIMIT_S = 600;
+/** A run and a listing, on the standby and then in the repository. */
+const STEPS_MAX = 4;
+
+/** A job with After= on a database is taken for its migration. Other clients of a database do not own its data. */
+export function describeRelease(units: readonly Unit[]): ReleasedUnit[] {
+  const jobs = new Set(units.filter(({ isOneshot }) => isOneshot).map(({ name }) => name));
+  return units.map((unit) => {
+    const { name, requires, fleet, flotilla, isOneshot } = unit;
+    const project = projectOf(unit);
+    const awaited = flotilla.after.filter((other) => isOneshot || jobs.has(other));
+    return {
+      name,
+      uses: [...requires, ...fleet.machineOf, ...awaited, ...(project ? [`${project}.service`] : [])],
+    };
+  });
+}
+
+/** Takes a snapshot of each dataset that these new definitions may change. A failure is a warning, because the release may be the remedy. */
+export async function snapshotBeforeRelease({ client }: Session, units: readonly Unit[]): Promise<void> {
+  if (units.length === 0) return;
+  const format = (await client.call("GET /v1/version")).formats?.inForce ?? 0;
+  if (!supports({ format }, "restore-points")) return;
+  showProgress("taking snapshots of the data that the release may change");
+  const request = client.call("POST /v1/restore-points", {
+    body: { units: describeRelease(units), limitS: LIMIT_S },
+    heldMs: STEPS_MAX * LIMIT_S * 1_000,
+  });
+  const { datasets } = await tellOnInterrupt("no unit was changed", request).finally(() =>
+    showProgress(undefined),
+  );
+  for (const { unit, snapshot, problem } of datasets) {
+    const name = unit.replace(/\.service$/, "");
+    if (problem !== null) tell(`Warning: the release begins without a new snapshot of ${name}: ${problem}`);
+    if (snapshot)
+      tell(
+        `Keeping snapshot ${snapshot.id} of ${snapshot.time}; to return to it, run flotillactl rollback ${name} --data`,
+      );
+  }
+}

@@ -1,0 +1,122 @@
+import { z } from "zod";
+import { instant, type Of, unitName } from "../../../api/contract/common.ts";
+import { confirmed } from "../../../api/routes/leading.ts";
+import { route } from "../../../api/server/route.ts";
+import { supports } from "../../../core/format.ts";
+import { statusOn } from "../../../core/leader/decisions/status.ts";
+import { proposeRequest, requestSubmission } from "../../../core/leader/requests/requests.ts";
+import { submitUnits } from "../../../core/leader/requests/submit.ts";
+import { takeSnapshot } from "../../datasets/controller/pins.ts";
+import { datasetsOfRelease, isReleaseUnfinished, planDataRollback } from "../decisions/restore-points.ts";
+import { pointsOf } from "../state/restore-points.ts";
+
+const snapshotView = z.strictObject({ id: z.string(), time: instant });
+const owner = unitName.describe("the service that owns the dataset");
+
+const releaseRequest = z.strictObject({
+  units: z
+    .array(
+      z.strictObject({
+        name: unitName,
+        uses: z.array(z.string()).describe("the units whose data it may change"),
+      }),
+    )
+    .describe("the units that are about to be added or changed"),
+  limitS: z.int().min(1).max(86_400).default(600).describe("timeout of a snapshot in seconds"),
+});
+const releaseAnswer = z.strictObject({
+  datasets: z.array(
+    z.strictObject({
+      unit: owner,
+      snapshot: snapshotView.nullable(),
+      problem: z
+        .string()
+        .nullable()
+        .describe("why no new snapshot was taken; `snapshot` is then an earlier one"),
+    }),
+  ),
+});
+
+const dataRollbackRequest = z.strictObject({
+  unit: unitName,
+  to: z.int().min(1).optional().describe("a revision number; default: the start of the last release"),
+  release: z.int().optional().describe("from an earlier answer: restore the definitions of that plan"),
+});
+const dataRollbackAnswer = z.strictObject({
+  release: z.int(),
+  snapshots: z.array(snapshotView.extend({ unit: owner, by: unitName.describe("the backup unit") })),
+  changed: z.array(unitName).describe("the units that get an earlier definition"),
+  stop: z.array(unitName).describe("the units to stop first"),
+  start: z.array(unitName).describe("the units to start once the snapshots have been requested"),
+  added: z.array(unitName).describe("the units that were added since, and remain stopped"),
+  destroyed: z.array(unitName).describe("the units that were destroyed since, and do not return"),
+});
+
+export type DataRollbackView = Of<typeof dataRollbackAnswer>;
+
+export const restorePointRoutes = [
+  route("POST /v1/restore-points", "operate", {
+    summary:
+      "Take snapshots of the datasets that a release may change, and keep them with the present revisions",
+    body: releaseRequest,
+    answer: releaseAnswer,
+    handle: async ({ leading, body, key }) => {
+      await confirmed(leading);
+      const { leader } = leading;
+      const { view } = leader;
+      if (!supports(view.state, "restore-points")) return { datasets: [] };
+      const isDown = (unit: string): boolean =>
+        !["ready", "completed"].includes(statusOn(leader.situation(), unit, view.homeOf(unit), leader).state);
+      const attempts = await Promise.all(
+        [...datasetsOfRelease(view, body.units)].map(async ([service, units]) => {
+          const isKept = isReleaseUnfinished(view.state, service, isDown);
+          const attempt = isKept
+            ? {
+                snapshot: pointsOf(view.state, service).at(-1)?.snapshot ?? null,
+                problem: "its last release has not succeeded",
+              }
+            : await takeSnapshot(leader, service, body.limitS);
+          return { service, units, isKept, ...attempt };
+        }),
+      );
+      // A release that was interrupted here does not take place.
+      leader.clients.expectWaiting(key);
+      const datasets = attempts.map(({ problem: _, ...dataset }) => dataset);
+      if (datasets.length > 0) await proposeRequest(leader, { kind: "restore-points", datasets }, key);
+      return {
+        datasets: attempts.map(({ service, snapshot, problem }) => ({
+          unit: service,
+          snapshot: snapshot && { id: snapshot.id, time: snapshot.time },
+          problem,
+        })),
+      };
+    },
+  }),
+  route("POST /v1/restore-points/rollback", "operate", {
+    summary: "Plan the return to the start of a release, or restore the definitions of that time",
+    body: dataRollbackRequest,
+    answer: dataRollbackAnswer,
+    handle: async ({ leading, body, key }) => {
+      await confirmed(leading);
+      const { leader, requests } = leading;
+      // The revision has another number once it is current again, so a repeated request must not look for it.
+      const { definitions, snapshots, ...plan } = planDataRollback(
+        leader.view,
+        body.unit,
+        body.to,
+        body.release,
+      );
+      const given = [...definitions].map(([name, { text, files = [] }]) => ({ name, text, files }));
+      const options = { desired: undefined, replace: true };
+      if (given.length > 0)
+        await (body.release === undefined
+          ? submitUnits(leader, given, options, async () => [])
+          : requestSubmission(requests, given, options, key));
+      return {
+        ...plan,
+        snapshots: snapshots.map(({ machines: _, ...snapshot }) => snapshot),
+        changed: [...definitions.keys()],
+      };
+    },
+  }),
+];
