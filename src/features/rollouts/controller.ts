@@ -1,3 +1,4 @@
+import { startingPeer } from "../../core/leader/decisions/slow-starts.ts";
 import type { CommandOf } from "../../core/cluster/command.ts";
 import { placementNumberOf } from "../../core/cluster/placement-history.ts";
 import type { UnitRecord } from "../../core/cluster/state.ts";
@@ -55,6 +56,9 @@ function findingOn(leader: LeaderContext & Checks, unit: string, machine: string
   if (status.code === "unreachable") return unreachable(leader, unit, machine ?? "");
   const address = view.state.machines.get(machine ?? "")?.address;
   const { load, active, sub } = controllers.get(machine ?? "")?.units?.of(unit).state ?? {};
+  // A rollback would interrupt that process, whose slow start may also be the cause.
+  const peer = isFailure(status) ? startingPeer({ view, machines: controllers }, leader, unit, machine) : undefined;
+  if (peer !== undefined) return { ...statusWith("slow-start"), why: `${peer} is still starting` };
   const why =
     status.code === "process-failed" || status.code === "restarting"
       ? `${unit} failed on ${address}: systemd reports load=${load}, active=${active}, sub=${sub}`
@@ -164,7 +168,7 @@ function createVerifier(leader: Leader): Part {
       const holdMs =
         now.state === "ready" ? minHealthyMsOfRequest(view, recordsOf(since)) : holdsMs[now.state];
       const isUnchanged = ({ state, isLost }: Verdict) => state === now.state && !isLost;
-      const watched = [...units, ...recordsOf(since).flatMap((record) => newlyAwaited(view, record))];
+      const watched = [...new Set([...units, ...units.flatMap((unit) => view.catalog.group(unit))])];
       const next = await awaitChange(waiting, watched, holdMs, () =>
         isUnchanged(judge()) && recordsOf(since).length === units.length ? undefined : "changed",
       );
@@ -193,6 +197,8 @@ function createVerifier(leader: Leader): Part {
   };
   /** The previous definitions can be invalid by now, because other units may have changed. */
   const rollbackObstacle = (records: readonly UnitRecord[]): string | undefined => {
+    const manual = records.find(({ name }) => view.catalog.get(name)?.flotilla.rollsBack === false);
+    if (manual) return `${manual.name} has automatic rollbacks turned off`;
     try {
       checkGroups(view, records.flatMap(withPreviousDefinition));
       return undefined;

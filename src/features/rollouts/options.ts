@@ -1,11 +1,12 @@
 import type { OptionHooks } from "../../core/unit/hooks.ts";
 import { type FlotillaOption, readOption } from "../../core/unit/option.ts";
-import { parseTimeSpan } from "../../core/unit/values.ts";
+import { parseBoolean, parseTimeSpan } from "../../core/unit/values.ts";
 
 declare module "../../core/unit/flotilla.ts" {
   interface FlotillaOptions {
     /** How long a new revision must run before it is accepted, in milliseconds. */
     readonly minHealthyMs: number | undefined;
+    readonly rollsBack: boolean | undefined;
   }
 }
 
@@ -26,6 +27,17 @@ const options: readonly FlotillaOption[] = [
       "rolled back; in a rollout, so are the template and all instances that have changed. Default: 5s for the first instance of a " +
       "template that gets a new definition, or the first machine in the rollout of a global service, and 1s otherwise.",
     read: (ctx) => ({ minHealthyMs: readOption(ctx, "MinHealthyTime", upToAnHour) }),
+  },
+  {
+    name: "AutoRollback",
+    rank: 20,
+    value: "BOOLEAN",
+    example: "AutoRollback=no",
+    format: 12,
+    meaning:
+      "With no, a new revision that fails is kept, as are the units that changed with it, and its rollout ends there. Use it if the " +
+      "previous revision must not run on migrated data. The rollout of a global service is always reverted. Default: yes.",
+    read: (ctx) => ({ rollsBack: readOption(ctx, "AutoRollback", parseBoolean) }),
   },
 ];
 

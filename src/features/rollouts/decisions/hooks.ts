@@ -64,7 +64,7 @@ export function decideRollout(facts: RolloutFacts, rollout: Rollout): Advance | 
   )
     return { progress: { phase: "failed", reason: "its units were destroyed" }, holdMs: 0 };
   const failure = phase === "updating" ? failureOf(facts, rollout) : undefined;
-  if (failure !== undefined) return { progress: reversal(facts, rollout, failure), holdMs: 0 };
+  if (failure !== undefined) return { progress: afterFailure(facts, rollout, failure), holdMs: 0 };
   if (steps.some((each) => conditionsOf(facts, each).some((one) => one?.code === "unobserved")))
     return undefined;
   if (!step) return { progress: conclusion(facts, rollout), holdMs: 0 };
@@ -79,7 +79,7 @@ export function decideRollout(facts: RolloutFacts, rollout: Rollout): Advance | 
     (unit) => unit.endsWith(".service") && facts.conditionOf(unit, step.machine)?.state === "ready",
   );
   const failed = isServing ? failureBeforeLastServing(facts, rollout, step) : undefined;
-  if (failed !== undefined) return { progress: reversal(facts, rollout, failed), holdMs: holdsMs.failed };
+  if (failed !== undefined) return { progress: afterFailure(facts, rollout, failed), holdMs: holdsMs.failed };
   if (isServing && facts.isRerouting()) return undefined;
   return { progress: { stage: "verifying" }, holdMs: isServing ? DRAIN_MS : 0 };
 }
@@ -216,6 +216,13 @@ export function minHealthyMsOfRequest(view: View, records: readonly UnitRecord[]
     );
   };
   return Math.max(...records.map((record) => minHealthyMsOf(view, record.name, isCanary(record))));
+}
+
+/** A global unit has one definition, which would reach all machines if its rollout just ended. */
+function afterFailure(facts: RolloutFacts, rollout: Rollout, reason: string): Partial<RolloutProgress> {
+  const isManual = ({ units }: RolloutStep): boolean => units.some((unit) => facts.view.catalog.get(unit)?.flotilla.rollsBack === false);
+  const stays = reachedSteps(rollout).some(isManual) && rollout.steps.every(({ machine }) => machine === undefined);
+  return stays ? { phase: "failed", reason } : reversal(facts, rollout, reason);
 }
 
 /** The progress that stops a rollout and restores the units that it has changed. */

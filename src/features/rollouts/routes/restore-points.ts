@@ -1,3 +1,4 @@
+import { hooksOf } from "../../../core/feature.ts";
 import { z } from "zod";
 import { instant, type Of, unitName } from "../../../api/contract/common.ts";
 import { confirmed } from "../../../api/routes/leading.ts";
@@ -108,10 +109,12 @@ export const restorePointRoutes = [
       );
       const given = [...definitions].map(([name, { text, files = [] }]) => ({ name, text, files }));
       const options = { desired: undefined, replace: true };
-      if (given.length > 0)
-        await (body.release === undefined
-          ? submitUnits(leader, given, options, async () => [])
-          : requestSubmission(requests, given, options, key));
+      if (given.length > 0 && body.release !== undefined) await requestSubmission(requests, given, options, key);
+      else if (given.length > 0) {
+        // A definition that is no longer valid, or whose image is gone, is refused before anything stops.
+        for (const { beforeSubmit } of hooksOf("requests")) await beforeSubmit?.(leader, given);
+        await leader.inTurn(() => submitUnits(leader, given, options, async () => []));
+      }
       return {
         ...plan,
         snapshots: snapshots.map(({ machines: _, ...snapshot }) => snapshot),
