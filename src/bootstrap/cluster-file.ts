@@ -10,6 +10,7 @@ import { nameOfAddress } from "../core/cluster/machine-names.ts";
 import { type FenceDevice, fenceDeviceSchema } from "../core/lease/fence-device.ts";
 import { parseHostKey } from "../core/machine/ssh/host-key.ts";
 import { parseFailoverDelay, parseSize } from "../core/unit/values.ts";
+import { pullPolicies } from "../features/containers/state.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { describeFault } from "../util/faults.ts";
 import { readSettings } from "../util/text-file.ts";
@@ -180,6 +181,7 @@ const schema = z
     member_port: port.max(65_534).default(7400),
     packages,
     pool: poolSettings.optional(),
+    pull_policy: z.enum(pullPolicies).optional(),
     /** `identity`: the private key of the operator. Without it the agent or the usual files count. */
     ssh: z
       .strictObject({

@@ -1,5 +1,7 @@
 import type { MachineView } from "../api/contract/machine.ts";
 import { defaultLease } from "../core/lease/bound.ts";
+import { readPullPolicy } from "../features/containers/commands/pull-policy.ts";
+import { DEFAULT_PULL_POLICY } from "../features/containers/state.ts";
 import { clientOf } from "./authority.ts";
 import { isOtherFence, readDevice } from "./cluster-file.ts";
 import {
@@ -7,6 +9,7 @@ import {
   describeEnrolment,
   describeFence,
   describeLease,
+  describePullPolicy,
   planEnrolment,
   planLease,
 } from "./enrolment.ts";
@@ -62,6 +65,8 @@ export async function dryRunCluster(
     if (machine.fence && isOtherFence(machine.fence, known))
       report.changed(machine.name, describeFence(machine.fence));
   });
+  if (file.pull_policy && file.pull_policy !== (view.pullPolicy ?? DEFAULT_PULL_POLICY))
+    report.changed("cluster", describePullPolicy(file.pull_policy));
   return view.machines;
 }
 
@@ -76,7 +81,12 @@ async function askCluster(run: Run, { members, credentials }: Assembling): Promi
         client.machines(),
         client.call("GET /v1/lease"),
       ]);
-      return { members: known.members, machines, lease };
+      return {
+        members: known.members,
+        machines,
+        lease,
+        pullPolicy: run.file.pull_policy && (await readPullPolicy(client)),
+      };
     } catch {
       run.signal.throwIfAborted();
     }

@@ -6,6 +6,8 @@ import { describeDevice, type FenceDevice } from "../core/lease/fence-device.ts"
 import { canFence } from "../core/machine/probes/check.ts";
 import { parseHostKey } from "../core/machine/ssh/host-key.ts";
 import { nameOf } from "../core/raft/identity.ts";
+import { readPullPolicy } from "../features/containers/commands/pull-policy.ts";
+import type { PullPolicy } from "../features/containers/state.ts";
 import { sleep } from "../util/clock.ts";
 import { type ClusterFile, readDevice } from "./cluster-file.ts";
 import { forEachMachine, type Run, withoutFailed } from "./run.ts";
@@ -17,6 +19,7 @@ export interface ClusterView {
   readonly members: readonly MemberView[];
   readonly machines: readonly MachineView[];
   readonly lease: LeaseAnswer;
+  readonly pullPolicy?: PullPolicy | undefined;
 }
 
 /** Finds the machines that the cluster does not know, or knows with other properties, and tells the differences. */
@@ -128,9 +131,34 @@ export async function enrolMachines(run: Run, client: Client, sites: readonly Si
     report.changed(name, describeEnrolment(because));
   });
   await setFences(run, client, sites);
+  await setPullPolicy(run, client);
   const seen = sites.map(({ machine, facts }) => ({ id: facts.machineId, address: machine.address }));
   const view = { machines, members: (await client.call("GET /v1/members")).members };
   for (const message of strayNotes(run.file, view, seen)) report.warn("cluster", { message });
+}
+
+export const describePullPolicy = (policy: PullPolicy): string => `set pull_policy to ${policy}`;
+
+async function setPullPolicy(
+  { file: { pull_policy: policy }, report, clock, signal }: Run,
+  client: Client,
+): Promise<void> {
+  if (policy === undefined) return;
+  let present = await readPullPolicy(client);
+  // The members raise the storage format shortly after the last one has started.
+  for (const endMs = clock.now() + readyLimitMs; present === undefined && clock.now() < endMs; ) {
+    signal.throwIfAborted();
+    await sleep(clock, pollMs);
+    present = await readPullPolicy(client);
+  }
+  if (present === policy) return;
+  if (present === undefined)
+    return report.warn("cluster", {
+      message: "pull_policy is not set yet",
+      hint: "run bootstrap again when every member has been upgraded",
+    });
+  await client.call("POST /v1/pull-policy", { body: { policy } });
+  report.changed("cluster", describePullPolicy(policy));
 }
 
 export const describeFence = (device: FenceDevice): string =>

@@ -48,6 +48,7 @@ export const introducedIn = {
   "replica-checks": 12,
   "earlier-definitions": 12,
   "restore-points": 12,
+  "pull-policy": 12,
   "supplied-programs": 12,
   "earlier-failures": 12,
   "slow-starts": 12,

@@ -129,6 +129,9 @@ export function formatClusterFile({ name, identity, jump, machines, pool, packag
       ? [`# It is not set, because ${pool.reason}.`, '# pool = { size = "20G" }']
       : [`pool = { size = "${pool.size}" }`]),
     "",
+    "# A container keeps its image until you change the name or run `flotillactl apply --pull`.",
+    ...setting("pull_policy", "missing"),
+    "",
     "# The login to the machines. A user other than root needs passwordless sudo.",
     "[ssh]",
     ...setting("user", user),

@@ -40,6 +40,7 @@ import { waitForUnits } from "../units/wait.ts";
 type StartVerb = "submit" | "load" | "start";
 interface StartVerbOptions extends WaitOptions, DataLossOptions, TemplateSettings {
   readonly replace?: boolean;
+  readonly pull?: boolean;
   readonly rolling?: boolean;
 }
 
@@ -54,13 +55,14 @@ export async function runStartVerb(
 ) {
   const rendered = await renderUnitArguments(await expandGlobs(session.client, given), options);
   if (options.rolling && !options.replace) throw usageError("--rolling requires --replace");
+  if (options.pull && !options.replace) throw usageError("--pull requires --replace");
   const named = verb === "submit" ? rendered : await expandReplicaSets(rendered);
   const asSubmitted = named.some(({ name }) => isQuadlet(name)) ? await generated(session, named) : named;
   const units = options.rolling ? await withInstances(session, asSubmitted) : asSubmitted;
   const isReplacing = options.replace ?? false;
   const resolved = await resolveUnits(session.client, units, isReplacing);
   const hasContainers = resolved.some(({ local }) => isContainer(local?.unit.text ?? ""));
-  const found = hasContainers ? await pinned(session, resolved, verb, isReplacing) : resolved;
+  const found = hasContainers ? await pinned(session, resolved, verb, options) : resolved;
   const different = found.filter(isDifferent);
   if (isReplacing) refuseReplacing([...different, ...found.filter(isUnsure)], verb);
   else refuseDifference(different);
@@ -157,7 +159,7 @@ async function pinned(
   session: Session,
   found: readonly Candidate[],
   verb: StartVerb,
-  isReplacing: boolean,
+  { replace: isReplacing = false, pull = false }: StartVerbOptions,
 ): Promise<Candidate[]> {
   const { pinImages } = await import("../../features/containers/commands/image.ts");
   const locals = await pinImages(
@@ -166,6 +168,7 @@ async function pinned(
     {
       known: found.flatMap(({ known }) => known ?? []),
       isUpdating: isReplacing,
+      isPulling: pull,
       isIdle: verb !== "start",
       repinWith: isReplacing ? undefined : `${verb} --replace`,
       warn: (warning) => tell(describeWarning(warning)),
@@ -285,7 +288,7 @@ export function define(command: Command): void {
   );
   if (verb === "start")
     command.option("--rolling", "with --replace: update one unit at a time, and roll all back if one fails");
-  addSourceOptions(command);
+  addSourceOptions(command).option("--pull", "with --replace: look up every image in its registry");
   if (verb !== "submit") addWaitOptions(command).addHelpText("after", notes[verb]);
   command.action(async (units: string[], options: StartVerbOptions, self: Command) =>
     runStartVerb(verb, units, options, await openSession(self)),

@@ -5,6 +5,7 @@ import type { Feature } from "../../core/feature.ts";
 export const containers: Feature = {
   name: "containers",
   options: () => import("./options.ts"),
+  state: () => import("./state.ts"),
   decisions: () => import("./decisions/hooks.ts"),
   scripts: () => import("./scripts.ts"),
   controller: () => import("./controller.ts"),

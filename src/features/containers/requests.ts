@@ -5,6 +5,7 @@ import { describeError, FlotillaError } from "../../util/error.ts";
 import { isEligible, isInstalled } from "../artifacts/decisions/delivery.ts";
 import { filesOf, isUnfitMachine } from "../artifacts/options.ts";
 import { refusalOf } from "../artifacts/requests.ts";
+import { qualify } from "./decisions/compose/images.ts";
 import { credentialsOf, wantedImageOf } from "./decisions/pin.ts";
 import { bundleOf, type Image, type PinnedImage } from "./options.ts";
 import { imageInstaller, type PullFailure, pullImage, saveImage } from "./scripts/image.ts";
@@ -50,8 +51,13 @@ async function resolve(leader: Leader, given: GivenUnit): Promise<Resolution> {
         reasons.push(`${address}: ${result.message}`);
         continue;
       }
-      if (secret !== credentials && !result.isOnMachine && !result.isUnreachable)
-        throw invalidCredentials(unit);
+      const isRefused = !result.isOnMachine && !result.isUnreachable;
+      if (isRefused && secret !== credentials) throw invalidCredentials(unit);
+      if (isRefused && credentials !== undefined && needsHelper(credentials, wanted.reference))
+        throw new FlotillaError("image-pull", `cannot pull ${wanted.reference}: ${result.message}`, {
+          at: unit.name,
+          hint: "nothing was changed; the credentials file has no password, because Docker keeps it in a helper (credsStore or credHelpers). Create the file with podman login --authfile auth.json REGISTRY",
+        });
       return { machine: id, result };
     }
     try {
@@ -77,6 +83,14 @@ function hasAuths(text = ""): boolean {
     // The parser's message quotes the file.
     return false;
   }
+}
+
+/** Whether a valid credentials file leaves the password of an image's registry to a program of the workstation. */
+export function needsHelper(credentials: string, reference: string): boolean {
+  const { auths, credsStore, credHelpers } = JSON.parse(credentials);
+  const [registry = ""] = qualify(reference).split("/");
+  const hasPassword = Object.keys(auths ?? {}).some((key) => key.includes(registry) && auths[key]?.auth);
+  return Boolean(credHelpers?.[registry] || (credsStore && !hasPassword));
 }
 
 const invalidCredentials = ({ name }: Unit): FlotillaError =>

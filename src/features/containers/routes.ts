@@ -10,7 +10,7 @@ import { attachmentBytesMax, attachmentsMax } from "../../core/unit/attachment.t
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { inKnownOrder } from "./decisions/order.ts";
 import { isQuadlet, parseGenerated, type QuadletFile, serviceOf, unitOfGenerated } from "./options.ts";
-import { imageRoute } from "./routes/image.ts";
+import { imageRoute, pullPolicyRoutes } from "./routes/image.ts";
 import { storageRoute } from "./routes/storage.ts";
 import { type InspectedPath, inspectPaths } from "./scripts/inspect-paths.ts";
 import { type Generation, generateQuadlets } from "./scripts.ts";
@@ -49,6 +49,7 @@ const routes = [
     handle: ({ leading, body }) => leading.machineRequests.quadlet(leading.leader, body.files),
   }),
   imageRoute,
+  ...pullPolicyRoutes,
   storageRoute,
 ];
 

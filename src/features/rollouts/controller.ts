@@ -1,9 +1,9 @@
-import { startingPeer } from "../../core/leader/decisions/slow-starts.ts";
 import type { CommandOf } from "../../core/cluster/command.ts";
 import { placementNumberOf } from "../../core/cluster/placement-history.ts";
 import type { UnitRecord } from "../../core/cluster/state.ts";
 import type { LeaderContext } from "../../core/leader/context.ts";
 import { isUnobserved } from "../../core/leader/decisions/situation.ts";
+import { startingPeer } from "../../core/leader/decisions/slow-starts.ts";
 import { type Checks, statusOn } from "../../core/leader/decisions/status.ts";
 import type { ControllerHooks } from "../../core/leader/hooks.ts";
 import type { Leader } from "../../core/leader/leader.ts";
@@ -57,7 +57,9 @@ function findingOn(leader: LeaderContext & Checks, unit: string, machine: string
   const address = view.state.machines.get(machine ?? "")?.address;
   const { load, active, sub } = controllers.get(machine ?? "")?.units?.of(unit).state ?? {};
   // A rollback would interrupt that process, whose slow start may also be the cause.
-  const peer = isFailure(status) ? startingPeer({ view, machines: controllers }, leader, unit, machine) : undefined;
+  const peer = isFailure(status)
+    ? startingPeer({ view, machines: controllers }, leader, unit, machine)
+    : undefined;
   if (peer !== undefined) return { ...statusWith("slow-start"), why: `${peer} is still starting` };
   const why =
     status.code === "process-failed" || status.code === "restarting"

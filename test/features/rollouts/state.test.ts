@@ -143,4 +143,32 @@ test("older formats have no revisions; what ran before is kept once they have th
   assert.is(known()[0]?.at, null);
 });
 
+test("restore points are bounded, survive repeated attempts, and end with their unit", () => {
+  const cluster = scene();
+  const { state, submit } = cluster;
+  const begin = (id: string | null, isKept = false) => {
+    const snapshot = id === null ? null : { id, time: "", by: "backup.service", machines: [] };
+    assert.ok(
+      cluster.do({ kind: "restore-points", datasets: [{ service: web, snapshot, units: [web], isKept }] }).ok,
+    );
+  };
+  const pinned = () =>
+    state.pinnedSnapshots
+      .get(web)
+      ?.map(({ id }) => id)
+      .join("");
+  for (const id of "abcdefghijkl") {
+    submit(id);
+    begin(id);
+  }
+  assert.is(pinned(), "defghijkl");
+  for (const id of "xyz") begin(id);
+  begin("z", true);
+  assert.is(pinned(), "defghijkz");
+  begin(null);
+  assert.is(pinned(), "efghijkz");
+  assert.ok(cluster.do({ kind: "destroy", names: [web] }).ok);
+  assert.equal([pinned(), state.formerContents.size, state.formerCharacters], [undefined, 0, 0]);
+});
+
 test.run();

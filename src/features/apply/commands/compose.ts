@@ -11,8 +11,10 @@ import { FlotillaError } from "../../../util/error.ts";
 import { convertIn, type StagedProject, stageProject } from "../../containers/commands/compose.ts";
 import { surveyStorage } from "../../containers/commands/compose-storage.ts";
 import type { ProjectFiles } from "../../containers/decisions/compose/load.ts";
+import { imagesToPull } from "../../containers/decisions/compose/images.ts";
 import { projectOf } from "../../containers/options/compose.ts";
 import { isQuadlet, serviceOf } from "../../containers/options.ts";
+import type { PullPolicy } from "../../containers/state.ts";
 import { createBoundary, readTree, type SourceUnit, type Tree } from "./directory.ts";
 import type { DirectorySettings } from "./settings.ts";
 
@@ -22,7 +24,9 @@ export interface ComposeTree {
   readonly tree: Tree;
   readonly warnings: readonly Warning[];
   /** See `Conversion`. */
-  readonly keptImages?: readonly string[];
+  readonly pullPolicies?: Readonly<Record<string, PullPolicy>>;
+  /** The images that can be built if they cannot be pulled. */
+  readonly buildable?: readonly string[];
   /** The project with mounts for the VOLUMEs of the images to which these units are pinned. Undefined: it needs no further one. */
   withImageVolumes(units: readonly SourceUnit[]): ComposeTree | undefined;
   /** Adds the project's instances. */
@@ -44,6 +48,7 @@ export async function readComposeTree(
   allowed: readonly string[],
   { client, signal }: Pick<Session, "client" | "signal">,
   isRerendering: boolean,
+  unpullable: readonly string[] = [],
 ): Promise<ComposeTree> {
   const [file = "", ...others] = found;
   const at = join(directory, file);
@@ -65,22 +70,15 @@ export async function readComposeTree(
         hint: "nothing was changed; add the line x-flotilla: {}",
       },
     );
-  if (isPlain && members.length === 0 && (hasUnits(own) || (await isApplied(directory, allowed, present)))) {
-    const message =
-      "the file is ignored, because the directory has units; to apply it too, add the line x-flotilla: {}";
-    const tree = await readTree(directory, allowed);
-    return {
-      tree,
-      warnings: [{ at, message }],
-      withImageVolumes: () => undefined,
-      withInstances: (same) => same,
-      ownsOf: ({ owns }) => owns,
-      withoutTemporaryPaths: (same) => same,
-    };
-  }
+  if (isPlain && members.length === 0 && (hasUnits(own) || (await isApplied(directory, allowed, present))))
+    return ignoring(at, await readTree(directory, allowed));
   const { name, questions } = conversion;
   const survey = questions.length > 0 ? await surveyStorage(client, name, questions) : undefined;
-  if (survey) conversion = convertIn(directory, file, boundary, { ...cluster, survey });
+  const pulledImages = imagesToPull(conversion.builds, cluster.deployed).filter(
+    (image) => !unpullable.includes(image),
+  );
+  if (survey || pulledImages.length > 0)
+    conversion = convertIn(directory, file, boundary, { ...cluster, survey, pulledImages });
   const staged = await stageProject(directory, conversion, present, signal);
   const listStaged = (): string[] =>
     readdirSync(staged.directory).map((name) => join(staged.directory, name));
@@ -107,12 +105,21 @@ export async function readComposeTree(
       })),
       ...warnings.map(({ at, message }) => ({ at, message })),
     ],
-    keptImages: conversion.keptImages,
+    pullPolicies: conversion.pullPolicies,
+    // A refusal by the registry must not replace a running image with a build.
+    buildable: pulledImages.filter(
+      (image) => !present.some(({ text }) => text?.includes(`\nImage=${image}\n`)),
+    ),
     withImageVolumes: (all) => {
       const volumes = new Map(
         all.map(({ unit }) => [unit.name.replace(/@?\.service$/, ""), unit.flotilla.image?.volumes ?? []]),
       );
-      const next = convertIn(directory, file, boundary, { ...cluster, survey, imageVolumes: volumes });
+      const next = convertIn(directory, file, boundary, {
+        ...cluster,
+        survey,
+        pulledImages,
+        imageVolumes: volumes,
+      });
       const isSame = isDeepStrictEqual([next.files, next.findings], [conversion.files, conversion.findings]);
       return isSame ? undefined : treeOf(staged.revise(next));
     },
@@ -142,6 +149,20 @@ const deploymentOf = (units: readonly UnitView[]): Pick<ProjectFiles, "deployed"
   deployed: new Map(units.map(({ name, text = "" }) => [name, text])),
   members: new Map(units.map((unit) => [unit.name, { project: projectOf(unit), machine: unit.machine }])),
 });
+
+/** A directory whose Compose file `at` does not count. */
+function ignoring(at: string, tree: Tree): ComposeTree {
+  const message =
+    "the file is ignored, because the directory has units; to apply it too, add the line x-flotilla: {}";
+  return {
+    tree,
+    warnings: [{ at, message }],
+    withImageVolumes: () => undefined,
+    withInstances: (same) => same,
+    ownsOf: ({ owns }) => owns,
+    withoutTemporaryPaths: (same) => same,
+  };
+}
 
 const hasUnits = ({ units, templates, dropIns, settings }: Tree): boolean =>
   units.length + templates.length + dropIns.length > 0 || settings !== undefined;

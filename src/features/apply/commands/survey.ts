@@ -96,15 +96,12 @@ export async function survey(
   session: Session,
   directory: string,
   how: { readonly isPruning: boolean; readonly isRetrying: boolean },
-  {
-    allowPath,
-    rerender = false,
-    pull = false,
-    dryRun = false,
-  }: ReadOptions & { readonly dryRun?: boolean } = {},
+  options: ReadOptions & { readonly dryRun?: boolean } = {},
+  unpullable: readonly string[] = [],
 ): Promise<Survey> {
   const { client } = session;
-  let { known, tree, compose } = await readDirectory(session, directory, rerender, allowPath);
+  const { allowPath, rerender = false, pull = false, dryRun = false } = options;
+  let { known, tree, compose } = await readDirectory(session, directory, rerender, unpullable, allowPath);
   const stated = tree.settings === undefined ? noSettings : await readSettingsIn(tree.settings, tree, known);
   const settings = compose?.withInstances(stated) ?? stated;
   const {
@@ -120,18 +117,27 @@ export async function survey(
     [compose, tree] = [revised, revised.tree];
     return (await readUnits(client, tree, settings, known, rerender)).units;
   };
+  const toBuild: string[] = [];
   const read = !given.some(({ unit }) => isContainer(unit.text))
     ? given
-    : await (await import("../../containers/commands/image.ts")).pinImages(session, given, {
-        known,
-        isUpdating: true,
-        isPulling: pull,
-        keptImages: compose?.keptImages ?? [],
-        isDryRun: dryRun,
-        repinWith: rerender ? undefined : "apply --rerender",
-        warn: (warning) => warnings.push(warning),
-        revise,
-      });
+    : await (await import("../../containers/commands/image.ts"))
+        .pinImages(session, given, {
+          known,
+          isUpdating: true,
+          isPulling: pull,
+          pullPolicies: compose?.pullPolicies,
+          isDryRun: dryRun,
+          repinWith: rerender ? undefined : "apply --rerender",
+          warn: (warning) => warnings.push(warning),
+          revise,
+          onPullFailure: (reference, { message }) => {
+            if (!compose?.buildable?.includes(reference)) return;
+            tell(`Note: ${message}; building it instead`);
+            toBuild.push(reference);
+          },
+        })
+        .catch((error) => (toBuild.length > 0 ? undefined : Promise.reject(error)));
+  if (!read) return survey(session, directory, how, options, [...unpullable, ...toBuild]);
   const owns = compose?.ownsOf(settings, read) ?? settings.owns;
   const byName = new Map(known.map((unit) => [unit.name, unit]));
   // A new instance must not differ from its template.
@@ -169,6 +175,7 @@ async function readDirectory(
   { client, signal }: Session,
   directory: string,
   isRerendering: boolean,
+  unpullable: readonly string[],
   allowed: readonly string[] = [],
 ): Promise<Pick<Survey, "known" | "tree"> & { readonly compose?: ComposeTree }> {
   const listing = client.units({ text: true }).then(({ units }) => units.map(withText));
@@ -178,7 +185,15 @@ async function readDirectory(
     return { known, tree };
   }
   const [known, { readComposeTree }] = await Promise.all([listing, import("./compose.ts")]);
-  const compose = await readComposeTree(directory, found, known, allowed, { client, signal }, isRerendering);
+  const compose = await readComposeTree(
+    directory,
+    found,
+    known,
+    allowed,
+    { client, signal },
+    isRerendering,
+    unpullable,
+  );
   // A build may have taken minutes.
   return { known: (await client.units({ text: true })).units.map(withText), tree: compose.tree, compose };
 }

@@ -15,7 +15,9 @@ import { rethrowFor } from "../decisions/compose/hints.ts";
 import { credentialsOf, isLocalImage, platformOf, wantedImageOf, withPin } from "../decisions/pin.ts";
 import { projectOf } from "../options/compose.ts";
 import { type Image, mentionsPin, type PinnedImage, sourceOfGenerated } from "../options.ts";
+import type { PullPolicy } from "../state.ts";
 import { findLocalImage, type LocalImage } from "./image-engine.ts";
+import { readPullPolicy } from "./pull-policy.ts";
 
 /** The machine pulls the image, stores it and installs it. Each step may take 15 minutes. */
 const PULL_MS = 3 * 900_000;
@@ -25,9 +27,9 @@ export interface PinOptions {
   readonly known: readonly UnitView[];
   /** Whether tags are resolved again for the units that the cluster has. */
   readonly isUpdating: boolean;
-  /** The services and templates whose tags are not resolved again. Nor is a reference with a digest. */
-  readonly keptImages?: readonly string[];
-  /** Those are resolved too. */
+  /** The services and templates that override the cluster's policy. */
+  readonly pullPolicies?: Readonly<Record<string, PullPolicy>> | undefined;
+  /** Every reference is resolved again, whatever its policy, and even if it has a digest. */
   readonly isPulling?: boolean;
   /** Undefined: unchanged units of an earlier release are pinned too. Otherwise the command that does so, for a note. */
   readonly repinWith: string | undefined;
@@ -36,6 +38,7 @@ export interface PinOptions {
   /** The command starts no unit, so an image may be pushed later. */
   readonly isIdle?: boolean;
   warn(warning: Warning): void;
+  onPullFailure?(reference: string, error: FlotillaError): void;
 }
 
 /**
@@ -52,7 +55,7 @@ export async function pinImages<Local extends LocalUnit>(
 ): Promise<Local[]> {
   const format = (await session.client.call("GET /v1/version")).formats?.inForce ?? 0;
   if (!supports({ format }, "pinned-images")) return [...units];
-  const pin = createPinner(session, options);
+  const pin = createPinner(session, options, await readPullPolicy(session.client));
   const results = new Map<string, Local>();
   const pinAll = async (locals: readonly Local[]): Promise<Local[]> => {
     const pinned: Local[] = [];
@@ -73,7 +76,7 @@ export async function pinImages<Local extends LocalUnit>(
   }
 }
 
-function createPinner(session: Session, options: PinOptions) {
+function createPinner(session: Session, options: PinOptions, defaultPolicy: PullPolicy | undefined) {
   const { known, isUpdating, repinWith, warn } = options;
   const present = new Map(known.filter(({ isDestroyed }) => !isDestroyed).map((unit) => [unit.name, unit]));
   /** Each tag is resolved once, so that all units of a command get the same image. */
@@ -113,7 +116,9 @@ function createPinner(session: Session, options: PinOptions) {
       return found ?? kept;
     };
     const own =
-      earlier && (!isUpdating || isKept(unit, reference, earlier, options)) && pinAmong([earlier], reference);
+      earlier &&
+      (!isUpdating || isKept(unit, reference, earlier, options, defaultPolicy)) &&
+      pinAmong([earlier], reference);
     try {
       const image = own || (await once(resolved, key, resolve));
       if (!image) return {};
@@ -124,6 +129,7 @@ function createPinner(session: Session, options: PinOptions) {
       return pinned;
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
+      if (error.code === "image-pull") options.onPullFailure?.(reference, error);
       const wasDelivered = delivered.has(key);
       if (!mayStayUnpinned(unit, earlier, error, { ...options, wasDelivered })) throw error;
       if (isLocalImage(reference) && !(await isOnMachines(session, local))) throw error;
@@ -142,11 +148,12 @@ function isKept(
   unit: Unit,
   reference: string,
   earlier: UnitView,
-  { keptImages = [], isPulling }: PinOptions,
+  { pullPolicies = {}, isPulling }: PinOptions,
+  defaultPolicy: PullPolicy | undefined,
 ): boolean {
   if (isPulling || isLocalImage(reference)) return false;
-  const isFixed =
-    reference.includes("@sha256:") || keptImages.includes(parseUnitName(unit.name).template ?? unit.name);
+  const policy = pullPolicies[parseUnitName(unit.name).template ?? unit.name] ?? defaultPolicy;
+  const isFixed = reference.includes("@sha256:") || policy === "missing";
   return isFixed && targetOf(parseStored(earlier)) === targetOf(unit);
 }
 

@@ -3,7 +3,9 @@ import { machineRef } from "../../../api/contract/common.ts";
 import { submitRequest } from "../../../api/contract/unit.ts";
 import { machineRefOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
+import { proposeRequest } from "../../../core/leader/requests/requests.ts";
 import { resolveImage } from "../requests.ts";
+import { pullPolicies } from "../state.ts";
 
 const image = z.strictObject({
   id: z.string().describe("the SHA-256 checksum of the image's configuration"),
@@ -29,3 +31,26 @@ export const imageRoute = route("POST /v1/images", "operate", {
     return { machine: machineRefOf(leading, machine), result };
   },
 });
+
+const pullPolicy = z.strictObject({
+  policy: z
+    .enum(pullPolicies)
+    .describe("`always`: clients follow a moved tag; `missing`: they keep a pinned image"),
+});
+
+export const pullPolicyRoutes = [
+  route("GET /v1/pull-policy", "read", {
+    summary: "Get the default pull policy of containers",
+    answer: pullPolicy,
+    handle: async ({ leading }) => ({ policy: leading.leader.view.state.pullPolicy }),
+  }),
+  route("POST /v1/pull-policy", "admin", {
+    summary: "Change the default pull policy of containers",
+    body: pullPolicy,
+    answer: pullPolicy,
+    handle: async ({ leading, body, key }) => {
+      await proposeRequest(leading.leader, { kind: "set-pull-policy", ...body }, key);
+      return body;
+    },
+  }),
+];

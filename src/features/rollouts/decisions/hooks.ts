@@ -220,8 +220,10 @@ export function minHealthyMsOfRequest(view: View, records: readonly UnitRecord[]
 
 /** A global unit has one definition, which would reach all machines if its rollout just ended. */
 function afterFailure(facts: RolloutFacts, rollout: Rollout, reason: string): Partial<RolloutProgress> {
-  const isManual = ({ units }: RolloutStep): boolean => units.some((unit) => facts.view.catalog.get(unit)?.flotilla.rollsBack === false);
-  const stays = reachedSteps(rollout).some(isManual) && rollout.steps.every(({ machine }) => machine === undefined);
+  const isManual = ({ units }: RolloutStep): boolean =>
+    units.some((unit) => facts.view.catalog.get(unit)?.flotilla.rollsBack === false);
+  const stays =
+    reachedSteps(rollout).some(isManual) && rollout.steps.every(({ machine }) => machine === undefined);
   return stays ? { phase: "failed", reason } : reversal(facts, rollout, reason);
 }
 

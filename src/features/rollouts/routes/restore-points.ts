@@ -1,8 +1,8 @@
-import { hooksOf } from "../../../core/feature.ts";
 import { z } from "zod";
 import { instant, type Of, unitName } from "../../../api/contract/common.ts";
 import { confirmed } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
+import { hooksOf } from "../../../core/feature.ts";
 import { supports } from "../../../core/format.ts";
 import { statusOn } from "../../../core/leader/decisions/status.ts";
 import { proposeRequest, requestSubmission } from "../../../core/leader/requests/requests.ts";
@@ -109,7 +109,8 @@ export const restorePointRoutes = [
       );
       const given = [...definitions].map(([name, { text, files = [] }]) => ({ name, text, files }));
       const options = { desired: undefined, replace: true };
-      if (given.length > 0 && body.release !== undefined) await requestSubmission(requests, given, options, key);
+      if (given.length > 0 && body.release !== undefined)
+        await requestSubmission(requests, given, options, key);
       else if (given.length > 0) {
         // A definition that is no longer valid, or whose image is gone, is refused before anything stops.
         for (const { beforeSubmit } of hooksOf("requests")) await beforeSubmit?.(leader, given);

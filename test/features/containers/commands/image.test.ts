@@ -29,11 +29,12 @@ const [one, two] = ["1", "2"].map((digit) => ({ id: hashOf(digit), layers: [hash
 const failure = (more = {}) => ({ message: "no", isUnreachable: false, isOnMachine: false, ...more });
 
 /** `result` is what a machine answers when it is asked to pull. `refusal` is the code with which the delivery fails. */
-async function pin(units, result, { format = 11, refusal, ...options } = {}) {
+async function pin(units, result, { format = 11, policy = "always", refusal, ...options } = {}) {
   const warnings: string[] = [];
   let pulls = 0;
   const call = async (resource: string) => {
     if (resource === "GET /v1/version") return { formats: { inForce: format } };
+    if (resource === "GET /v1/pull-policy") return { policy };
     if (resource === "POST /v1/artifacts" && !refusal) return { artifacts: [] };
     if (resource === "POST /v1/artifacts")
       throw new FlotillaError(refusal, "m3 is unfit; nothing was changed", { hint: "exclude it" });
@@ -86,11 +87,20 @@ test("a known digest needs no registry, unless the platform changes", async () =
 });
 
 test("pull_policy keeps an image until its reference changes, or the user asks", async () => {
-  const options = { known: (await pin([web], one)).pinned, keptImages: [web.name] };
+  const options = { known: (await pin([web], one)).pinned, pullPolicies: { [web.name]: "missing" } };
   const kept = await pin([web], two, options);
   assert.equal([kept.ids, kept.pulls], [[one.id], 0]);
   assert.equal((await pin([generated("r.test/web:2")], two, options)).ids, [two.id]);
   assert.equal((await pin([web], two, { ...options, isPulling: true })).ids, [two.id]);
+});
+
+test("the cluster's pull policy applies to units that have none", async () => {
+  const known = (await pin([web], one)).pinned;
+  const idsWith = async (options: object) => (await pin([web], two, { known, format: 12, ...options })).ids;
+  assert.equal(await idsWith({}), [two.id]);
+  assert.equal(await idsWith({ policy: "missing" }), [one.id]);
+  assert.equal(await idsWith({ policy: "missing", pullPolicies: { [web.name]: "always" } }), [two.id]);
+  assert.equal(await idsWith({ policy: "missing", isPulling: true }), [two.id]);
 });
 
 test("the hint for a project's private image names a file of the project", async () => {

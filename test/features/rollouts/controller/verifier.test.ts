@@ -65,6 +65,30 @@ test("what does not start gets its former contents back where it is, with one mo
   assert.is(other?.done.includes(`start ${name}`), false);
 });
 
+test("a failed revision with AutoRollback=no stays", async () => {
+  const { start, record, pass, breakOn } = await scene();
+  breakOn("web 2");
+  await start({ [name]: `${web(2)}AutoRollback=no\n` });
+  await pass(1000);
+  assert.match(record()?.text ?? "", "web 2");
+  assert.equal([record()?.trial, record()?.undone], [undefined, undefined]);
+});
+
+test("a rollback waits for a process with data that is still starting", async () => {
+  const { start, record, pass, breakOn, machine } = await scene();
+  const db = (version: number) =>
+    `[Service]\nType=notify\nStateDirectory=db\nExecStart=/bin/db ${version}\n[X-Fleet]\nMachineOf=${name}\n`;
+  await start({ "db.service": db(1) });
+  breakOn("web 2");
+  await start({ [name]: web(2), "db.service": db(2) });
+  machine.become("db.service", "activating");
+  await pass(20_000);
+  assert.is(record()?.text, web(2));
+  machine.become("db.service", "active");
+  await pass(5_000);
+  assert.is(record()?.text, web(1));
+});
+
 test("a revision is rolled back if it waits for a new unit of its group, and that fails", async () => {
   const { start, record, pass, machine } = await scene();
   const { start: startUnit } = machine.link;

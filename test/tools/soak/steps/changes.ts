@@ -1,4 +1,5 @@
 // Correct commands that change definitions.
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { askReplica, lastTickMs, type Replica } from "../clients.ts";
 import {
@@ -10,9 +11,10 @@ import {
   setReplicas,
   setWebVariable,
 } from "../directory.ts";
-import { askReplicas, claim } from "../judge.ts";
+import { askReplicas, awaitBackup, claim, judge } from "../judge.ts";
 import { DB, databaseOf } from "../setup.ts";
 import type { Site } from "../site.ts";
+import { repair } from "./faults.ts";
 import type { Step } from "./step.ts";
 
 const claimVersion = (site: Site, command: string, version: number) =>
@@ -66,6 +68,26 @@ const downAndUp = (verb: string, weight: number): Step => ({
 });
 
 export const changes: readonly Step[] = [
+  {
+    name: "rollback-with-data",
+    weight: 2,
+    fits: ({ data }) => data === "copied",
+    run: async ({ site, serial, choice }) => {
+      await repair(site);
+      await awaitBackup(site);
+      const [before, backupBeganMs] = [await site.database.version(), Date.now()];
+      await renderDatabase(site, serial);
+      if (!(await apply(site))) return;
+      if (choice.isTrue(0.5)) await change(site, "move", DB);
+      const isDone = await change(site, "rollback", DB, "--data", "--yes");
+      if (isDone) await claimVersion(site, "rollback --data", before);
+      else await apply(site);
+      const missing = await judge(site, { consent: { kind: "restore", backupBeganMs } });
+      if (missing.length === 0)
+        site.report("false_reports", "the writes after the release are still there after rollback --data");
+      await apply(site);
+    },
+  },
   {
     name: "apply",
     run: async ({ site, serial }) => {

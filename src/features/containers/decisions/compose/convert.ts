@@ -1,11 +1,12 @@
 import { parseAddress } from "../../../addresses/options.ts";
 import { dataDirectoryOf } from "../../options/compose.ts";
 import { serviceOf } from "../../options.ts";
+import type { PullPolicy } from "../../state.ts";
 import { type Container, convertService, replicasOf } from "./container.ts";
 import { readDependencies } from "./dependencies.ts";
 import { otherUserOf, readDeployedStorage } from "./deployed-storage.ts";
 import { createFindings, type Finding } from "./findings.ts";
-import { type Build, buildOf, keepsImage } from "./images.ts";
+import { type Build, buildOf, ownPullPolicy } from "./images.ts";
 import { type Layout, planLayout } from "./layout.ts";
 import {
   defaultName,
@@ -31,8 +32,8 @@ export interface Conversion extends Pick<Layout, "questions" | "undeclaredPaths"
   readonly hasDataset?: boolean;
   readonly dataMounts: readonly DataMount[];
   readonly builds: readonly Build[];
-  /** The services and templates whose `pull_policy` keeps the image that they have. */
-  readonly keptImages: readonly string[];
+  /** The services and templates that have a `pull_policy`. */
+  readonly pullPolicies: Readonly<Record<string, PullPolicy>>;
   /** The services that the files define, with the instances of replicated ones. */
   readonly units: readonly string[];
   /** The directories that are build contexts or are mounted. Their files are not units. */
@@ -63,7 +64,7 @@ export function convertProject(file: string, files: ProjectFiles, script: string
     questions: [],
     undeclaredPaths: [],
     builds: [],
-    keptImages: [],
+    pullPolicies: {},
     units: [],
     directories: [],
   };
@@ -128,9 +129,12 @@ export function convertProject(file: string, files: ProjectFiles, script: string
     undeclaredPaths,
     archives: containers.map(({ archive }) => archive).filter(({ members }) => members.length > 0),
     builds,
-    keptImages: services
-      .filter(([, service]) => keepsImage(service))
-      .map(([key]) => `${name}-${key}${around.replicas.has(key) ? "@" : ""}.service`),
+    pullPolicies: Object.fromEntries(
+      services.flatMap(([key, service]) => {
+        const policy = ownPullPolicy(service);
+        return policy ? [[`${name}-${key}${around.replicas.has(key) ? "@" : ""}.service`, policy]] : [];
+      }),
+    ),
     units: [...names, ...instances],
     directories: directoriesOf(project),
     sources,

@@ -1,3 +1,5 @@
+import type { PullPolicy } from "../../state.ts";
+import { isLocalImage } from "../pin.ts";
 import { attempt, type Project } from "./load.ts";
 import { tidy } from "./mounts.ts";
 import { exists, pathFrom } from "./paths.ts";
@@ -6,6 +8,8 @@ import { forms, type Value } from "./values.ts";
 /** An image that is built on this host. Paths are relative to the project's directory. */
 export interface Build {
   readonly image: string;
+  /** The image of a registry that would make the build unnecessary. */
+  readonly published?: string;
   readonly at: string;
   readonly context: string;
   /** The directories among `additional_contexts`, by name. */
@@ -41,7 +45,7 @@ function dockerfileOf(files: Project["files"], build: Value): string | undefined
 /** A service that also has `image` needs no source. */
 function isBuilt(files: Project["files"], service: Value): boolean {
   const build = service.get("build");
-  if (!build.isSet) return false;
+  if (!build.isSet || isPulled(files, service)) return false;
   if (!service.get("image").text() || insistsOnBuild(service) || build.get("dockerfile_inline").isSet)
     return true;
   return dockerfileOf(files, build) !== undefined;
@@ -49,19 +53,37 @@ function isBuilt(files: Project["files"], service: Value): boolean {
 
 function pullPolicyOf(service: Value): string {
   const { node } = service.get("pull_policy");
-  return node?.kind === "text" ? node.text : "always";
+  return node?.kind === "text" ? node.text : "";
 }
 
 const insistsOnBuild = (service: Value): boolean => ["build", "never"].includes(pullPolicyOf(service));
 
-/** Whether a tag is resolved only once. */
-export function keepsImage(service: Value): boolean {
+/** Undefined: the cluster's policy applies. */
+export function ownPullPolicy(service: Value): PullPolicy | undefined {
   const policy = pullPolicyOf(service);
-  if (["missing", "if_not_present", "never"].includes(policy)) return true;
-  if (policy !== "always" && policy !== "build")
+  if (policy === "" || policy === "build") return undefined;
+  if (["missing", "if_not_present", "never"].includes(policy)) return "missing";
+  if (policy !== "always")
     service.get("pull_policy").warn("is ignored, so each apply resolves the image; write missing or always");
-  return false;
+  return "always";
 }
+
+/** The image that is tried before a build. A name without a slash is only the tag of the build. */
+function publishedImageOf(service: Value): string | undefined {
+  const image = service.get("image").text() ?? "";
+  return image.includes("/") && !isLocalImage(image) && !insistsOnBuild(service) ? qualify(image) : undefined;
+}
+
+/** The images to pull instead of these builds. A service that the cluster runs from a build keeps being built. */
+export function imagesToPull(builds: readonly Build[], deployed: ReadonlyMap<string, string> = new Map()): string[] {
+  const lines = new Set([...deployed.values()].flatMap((text) => text.match(/^Image=.*/gm) ?? []));
+  return builds.flatMap(({ image, published }) =>
+    published && !lines.has(`Image=${image}`) ? published : [],
+  );
+}
+
+const isPulled = ({ pulledImages = [] }: Project["files"], service: Value): boolean =>
+  pulledImages.includes(publishedImageOf(service) ?? "");
 
 /** The image of a service. One that names the `image` of a built service gets the built one. */
 export function imageOf({ name: project, services, files }: Project, name: string, service: Value): string {
@@ -87,12 +109,13 @@ export function buildOf(project: Project, name: string, service: Value): Build |
   const { files, lookup } = project;
   const build = service.get("build");
   if (!build.isSet) return undefined;
+  if (isPulled(files, service))
+    return build.warn("is not used, because the image is pulled; to build it, set pull_policy: build");
   if (!isBuilt(files, service))
     return build.warn("is ignored, because its Dockerfile is not here; the image is pulled");
-  if (service.get("image").text()?.includes("/") && !insistsOnBuild(service))
-    build.warn(
-      "is used, whereas Compose first tries to pull the image; remove build to pull it, or remove image",
-    );
+  const published = publishedImageOf(service);
+  if (published)
+    build.warn("is used instead of the image; remove build to pull it, or set pull_policy: build");
   build.check("service.build");
   const given = build.get("context").text(forms.line) ?? ".";
   if (/^(\w+:\/\/|git@)/.test(given)) return build.get("context").refuse("must be a directory, not a URL");
@@ -137,5 +160,13 @@ export function buildOf(project: Project, name: string, service: Value): Build |
     context: isInPlace ? context : files.locate(context),
     dockerfile: dockerfile && files.locate(dockerfile),
   };
-  return { image: builtImageOf(project.name, name), at: build.at, ...paths, otherContexts, inline, options };
+  return {
+    image: builtImageOf(project.name, name),
+    ...(published && { published }),
+    at: build.at,
+    ...paths,
+    otherContexts,
+    inline,
+    options,
+  };
 }

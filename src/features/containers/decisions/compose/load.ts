@@ -41,6 +41,8 @@ export interface ProjectFiles {
   readonly survey?: StorageSurvey | undefined;
   /** Units of earlier releases are to be converted like new ones. */
   readonly isRerendering?: boolean | undefined;
+  /** The images that are pulled although their services have `build`. */
+  readonly pulledImages?: readonly string[];
   /** The path for messages. */
   label(path: string): string;
   /** Undefined if the path does not exist. */

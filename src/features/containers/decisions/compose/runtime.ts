@@ -241,8 +241,10 @@ export function writeLifecycle(unit: UnitWriter, service: Value, isJob: boolean,
   unit.add("Service", "TimeoutStartSec", isEarlier && !isJob ? "2h" : "infinity");
   const update = service.get("deploy").get("update_config").check("service.deploy.update_config");
   const [monitor, action] = [update.get("monitor"), update.get("failure_action")];
-  if (action.isSet && action.text() !== "rollback") action.warn("is ignored, unless it is rollback");
+  if (action.isSet && !["rollback", "pause", "continue"].includes(action.text() ?? ""))
+    action.warn("is ignored; write rollback or pause");
   else if (action.isSet && isEarlier) action.warn("is ignored until apply --rerender");
+  else if (action.isSet && action.text() !== "rollback") unit.add("X-Flotilla", "AutoRollback", "no");
   else unit.add("Unit", "X-ComposeFailureAction", action.text());
   // A container is active before its program has begun, so the cluster's default of a second would accept most crashes.
   const monitorMs = monitor.duration() ?? (isJob ? undefined : 5_000);

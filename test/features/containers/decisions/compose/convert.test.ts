@@ -332,9 +332,12 @@ test("networks and shared volumes stay with the group, and do not tie replicas t
 test("pull_policy decides which images are kept, and changes no unit", () => {
   const withPolicy = (policy: string) =>
     convert({ "compose.yaml": `services: { a: { image: a, pull_policy: ${policy} } }` });
-  assert.equal(withPolicy("missing").keptImages, ["shop-a.service"]);
-  assert.equal(withPolicy("missing, scale: 2").keptImages, ["shop-a@.service"]);
-  assert.equal([withPolicy("always").keptImages, withPolicy("always").findings], [[], []]);
+  assert.equal(withPolicy("missing").pullPolicies, { "shop-a.service": "missing" });
+  assert.equal(withPolicy("missing, scale: 2").pullPolicies, { "shop-a@.service": "missing" });
+  assert.equal(
+    [withPolicy("always").pullPolicies, withPolicy("always").findings],
+    [{ "shop-a.service": "always" }, []],
+  );
   assert.equal(withPolicy("missing").files, withPolicy("always").files);
   assert.match(withPolicy("daily").findings[0].message, "write missing or always");
 });

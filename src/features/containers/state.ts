@@ -1,0 +1,30 @@
+import { type ApplyContext, done, request } from "../../core/cluster/command.ts";
+import type { StateHooks } from "../../core/cluster/hooks.ts";
+import type { Answer } from "../../core/cluster/state.ts";
+
+/** When the tag of a pinned image is looked up again: at every change of definitions, or only if the reference changes. */
+export const pullPolicies = ["always", "missing"] as const;
+export type PullPolicy = (typeof pullPolicies)[number];
+
+/** Release 0.6.0 followed tags, and its clusters may rely on that. */
+export const DEFAULT_PULL_POLICY: PullPolicy = "always";
+
+declare module "../../core/cluster/state.ts" {
+  interface ClusterState {
+    /** For containers that state none. */
+    pullPolicy: PullPolicy;
+  }
+}
+
+function setPullPolicy({ state }: ApplyContext, { policy }: { policy: PullPolicy }): Answer {
+  state.pullPolicy = policy;
+  return done();
+}
+
+const commands = { "set-pull-policy": request(setPullPolicy, { format: 12 }) };
+
+declare module "../../core/cluster/command.ts" {
+  interface Commands extends Readonly<typeof commands> {}
+}
+
+export const hooks: StateHooks = { initial: () => ({ pullPolicy: DEFAULT_PULL_POLICY }), commands };
