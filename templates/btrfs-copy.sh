@@ -84,7 +84,8 @@ receive() { # NAME [PARENT]. The status is 98 if only a full transfer can succee
   return $status
 }
 
-finish() { # NAME. A snapshot with its final name is complete, even after a power failure.
+finish() { # NAME [PINS]. A snapshot with its final name is complete, even after a power failure.
+  case ${2:-} in 0:) rm -f "$copies/pinned" ;; 0:*) echo "$2" >"$copies/pinned" ;; esac
   sync -f "$copies"
   mv -T "$copies/.$1" "$copies/$1"
   sync -f "$copies"
@@ -95,9 +96,11 @@ forget() { # NAME. A snapshot that is being read stays until a later run.
   if flock -n "$copies/$1" mv -T "$copies/$1" "$copies/.$1"; then remove "$copies/.$1"; fi
 }
 
+is_pinned() { grep -qsF ":$(cut -d_ -f5 <<<"$1")" "$copies/pinned"; } # NAME. The cluster keeps it with a revision.
+
 prune() {
   local name
-  for name in $(list_names | head -n "-$keep"); do forget "$name"; done
+  for name in $(list_names | head -n "-$keep"); do is_pinned "$name" || forget "$name"; done
 }
 
 free_bytes() { echo $(($(stat -f -c '%a * %S' "$copies"))); }
@@ -113,10 +116,15 @@ reclaim() { # btrfs frees the blocks of deleted snapshots in the background, and
 }
 
 make_room() { # PERCENT [NAMES]. Deletes the oldest snapshots until so much is free, except for the newest and the named ones.
-  local name
+  local name ordinary=() pinned=()
   is_short_of "$1" || return 0
   reclaim
   for name in $(list_names | head -n -1); do
+    if is_pinned "$name"; then pinned+=("$name"); else ordinary+=("$name"); fi
+  done
+  # A full pool would stop the service, so pinned snapshots go too, but last.
+  (($1 <= 20)) || pinned=()
+  for name in "${ordinary[@]}" "${pinned[@]}"; do
     is_short_of "$1" || break
     [[ ${2:-} != *"$name"* ]] || continue
     echo "less than $1% of the pool of $HOSTNAME is free: deleting snapshot $name" >&2
@@ -227,6 +235,13 @@ expect_path_mounted() {
 
 # The dataset lacks the files of a directory that was unmounted, or whose import has failed.
 expect_paths_mounted() { [ -z "${BACKUP_MOUNTS:-}" ] || each_path expect_path_mounted; }
+
+# use_standby HOST HOST_KEY. The snapshot of a release stays on the machine that was the standby then. An empty HOST is this machine.
+use_standby() { export BACKUP_HOST="$1" BACKUP_HOST_KEY="$2" BACKUP_COPY="${BACKUP_COPY:-0}"; }
+
+use_requested_standby() {
+  [ "$(sed -n 3p "$RESTORE_REQUEST")" != standby ] || use_standby "$(sed -n 4p "$RESTORE_REQUEST")" "$(sed -n 5p "$RESTORE_REQUEST")"
+}
 
 # shellcheck shell=sh disable=SC3013 # dash and bash have -ef
 # Pauses a service with the cgroup freezer. Clients wait meanwhile, and no connection is closed.
@@ -423,7 +438,9 @@ save() {
   resume
   holds_data "$copies/.$name/data" || fail backup-empty "$directory is empty"
   transfer push "$name" "$theirs"
-  at_keeper finish "$name"
+  # A standby accepts only arguments that begin with a digit.
+  local pins=0:${BACKUP_PINNED:-}
+  at_keeper finish "$name" "$pins"
   trap - EXIT
   if [ "${BACKUP_STOPPED:-}" = yes ]; then
     # The local snapshot only makes a later transfer shorter.
@@ -431,7 +448,7 @@ save() {
     return
   fi
   # This machine prunes last, and both keep at least two snapshots, so they share a snapshot even if a run is interrupted.
-  finish "$name"
+  finish "$name" "$pins"
   # The service may need much room at once, so the snapshots that the standby also has are deleted early.
   make_room 50 "$(comm -23 <(list_names) <(echo "$theirs"))"
   make_room 20
@@ -476,7 +493,8 @@ restore() {
   expect_no_link "$directory"
   need_btrfs
   if [ -s "$RESTORE_REQUEST" ]; then # flotillactl backup restore
-    name=$(name_of "$(<"$RESTORE_REQUEST")")
+    use_requested_standby
+    name=$(name_of "$(sed 1q "$RESTORE_REQUEST")")
     bring "$name"
     mv "$RESTORE_REQUEST" "$RESTORE_REQUEST.done"
   elif holds_data "$directory"; then

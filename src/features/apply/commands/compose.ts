@@ -84,11 +84,7 @@ export async function readComposeTree(
     readdirSync(staged.directory).map((name) => join(staged.directory, name));
   const isStaged = (path: string): boolean => path.startsWith(`${staged.directory}/`);
   const units = listStaged().filter((path) => isUnitFile(basename(path)));
-  const twin = own.units.find((path) => units.some((other) => basename(other) === basename(path)));
-  if (twin !== undefined)
-    throw new FlotillaError("unit-given-twice", `${basename(twin)} is defined twice: ${twin} and ${at}`, {
-      hint: "unit names must be unique; keep the output of render outside the directory",
-    });
+  refuseTwins(own, units, at);
   const instances = conversion.units.filter((name) => /@\d+\.service$/.test(name));
   const treeOf = ({ warnings }: StagedProject): ComposeTree => ({
     tree: {
@@ -162,6 +158,14 @@ function ignoring(at: string, tree: Tree): ComposeTree {
     ownsOf: ({ owns }) => owns,
     withoutTemporaryPaths: (same) => same,
   };
+}
+
+function refuseTwins(own: Tree, units: readonly string[], at: string): void {
+  const twin = own.units.find((path) => units.some((other) => basename(other) === basename(path)));
+  if (twin !== undefined)
+    throw new FlotillaError("unit-given-twice", `${basename(twin)} is defined twice: ${twin} and ${at}`, {
+      hint: "unit names must be unique; keep the output of render outside the directory",
+    });
 }
 
 const hasUnits = ({ units, templates, dropIns, settings }: Tree): boolean =>
