@@ -108,7 +108,10 @@ export async function arrive(
   for (const unit of failing)
     tell(`Warning: ${unit} was failing before the move, so its start is not checked`);
   for (const goal of ["launched", "loaded"] as const) {
-    const names = known.filter(({ desired }) => (desired === "launched") === (goal === "launched"));
+    // A completed job does not run again on the target.
+    const names = known.filter(
+      ({ desired, rests }) => rests !== "done" && (desired === "launched") === (goal === "launched"),
+    );
     await expectGoal(session, {
       names: names.map((unit) => unit.name),
       goal,

@@ -132,7 +132,7 @@ test("a project whose rollback has failed returns with the command that apply na
 test("the snapshot survives the pool's retention and two moves", async () => {
   const id = keptIn(await run(0, "apply", shop("echo code3 >>/data/log; sleep 9999")));
   await shell("shop", "for i in $(seq 21); do systemctl start flotilla-backup@shop.service; done");
-  assert.equal((await snapshotsOf("shop")).slice(1, -20), [id]);
+  assert.equal((await snapshotsOf("shop")).slice(0, -20), [id]);
   await leaveStandby("shop");
   await run(0, "rollback", "shop", "--data", "--yes", "--timeout=60");
   assert.is(await readShop(), "code1 code1 code1");

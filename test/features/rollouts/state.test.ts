@@ -167,7 +167,7 @@ test("restore points are bounded, survive repeated attempts, and end with their 
   assert.is(pinned(), "defghijkz");
   begin(null);
   assert.is(pinned(), "efghijkz");
-  assert.ok(cluster.do({ kind: "destroy", names: [web] }).ok);
+  assert.ok(cluster.do({ kind: "destroy", names: [web], wereGlobal: [] }).ok);
   assert.equal([pinned(), state.formerContents.size, state.formerCharacters], [undefined, 0, 0]);
 });
 

@@ -75,12 +75,17 @@ test("a failed revision with AutoRollback=no stays", async () => {
 });
 
 test("a rollback waits for a process with data that is still starting", async () => {
-  const { start, record, pass, breakOn, machine } = await scene();
+  const { start, requests, record, pass, breakOn, machine } = await scene();
   const db = (version: number) =>
     `[Service]\nType=notify\nStateDirectory=db\nExecStart=/bin/db ${version}\n[X-Fleet]\nMachineOf=${name}\n`;
   await start({ "db.service": db(1) });
   breakOn("web 2");
-  await start({ [name]: web(2), "db.service": db(2) });
+  const units = [
+    { name, text: web(2) },
+    { name: "db.service", text: db(2) },
+  ];
+  await requests.submit(units, { desired: "launched", replace: true }, "k2");
+  await pass(50);
   machine.become("db.service", "activating");
   await pass(20_000);
   assert.is(record()?.text, web(2));
