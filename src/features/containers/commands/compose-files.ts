@@ -72,7 +72,10 @@ export function convertIn(
   directory: string,
   file: string,
   expectInside: Boundary = () => {},
-  cluster: Pick<ProjectFiles, "imageVolumes" | "pulledImages" | "deployed" | "members" | "isRerendering" | "survey"> = {},
+  cluster: Pick<
+    ProjectFiles,
+    "imageVolumes" | "pulledImages" | "deployed" | "members" | "isRerendering" | "survey"
+  > = {},
 ): Conversion {
   const label = (path: string): string => pathIn(directory, path);
   const checked = <T>(path: string, read: (path: string) => T): T => {

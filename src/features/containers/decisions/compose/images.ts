@@ -75,7 +75,10 @@ function publishedImageOf(service: Value): string | undefined {
 }
 
 /** The images to pull instead of these builds. A service that the cluster runs from a build keeps being built. */
-export function imagesToPull(builds: readonly Build[], deployed: ReadonlyMap<string, string> = new Map()): string[] {
+export function imagesToPull(
+  builds: readonly Build[],
+  deployed: ReadonlyMap<string, string> = new Map(),
+): string[] {
   const lines = new Set([...deployed.values()].flatMap((text) => text.match(/^Image=.*/gm) ?? []));
   return builds.flatMap(({ image, published }) =>
     published && !lines.has(`Image=${image}`) ? published : [],
