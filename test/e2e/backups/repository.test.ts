@@ -187,4 +187,21 @@ test("the check finds each kind of damage", () => {
   assert.is(examine(), "empty");
 });
 
+test("a rebuilt cluster keeps and restores its own snapshot, although the lost one's clock was ahead", () => {
+  const inCluster = (cluster: string, script: string, ...args: string[]): string =>
+    shell(
+      `export RESTIC_REPOSITORY=$PWD/rebuilt RESTORE_REQUEST=$PWD/request BACKUP_CLUSTER=${cluster}\n${script}`,
+      ...args,
+    );
+  inCluster(
+    "",
+    'restic init; restic backup --tag app,stay-90 --time "2099-01-01 00:00:00" $BACKUP_DIRECTORY',
+  );
+  for (const text of ["older", "newest"]) inCluster("b", `echo ${text} >data/file\n${saver}`, "save");
+  inCluster("b", saver, "expire", "1440", "--keep-last=1");
+  assert.is(readdirSync(`${root}/rebuilt/snapshots`).length, 2);
+  inCluster("c", `rm -r data\n${programText("restore")}`, "restore");
+  assert.is(shell("cat data/file"), "newest");
+});
+
 test.run();

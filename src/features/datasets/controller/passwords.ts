@@ -20,7 +20,7 @@ const repositoryOf = (unit: Unit): string | undefined =>
   (unit.flotilla.primary?.data ?? unit.flotilla.data)?.repository;
 
 /** The backup units to which a new definition gives another password for the same repository. */
-function changedPasswords(catalog: Catalog, unit: Unit): [by: string, password: string][] {
+export function changedPasswords(catalog: Catalog, unit: Unit): [by: string, password: string][] {
   const [known, password] = [catalog.get(unit.name), passwordOf(unit)];
   if (!known || !password || password === passwordOf(known)) return [];
   if (repositoryOf(unit) !== repositoryOf(known)) return [];
