@@ -21,6 +21,9 @@ operate  POST   /v1/images
 operate  POST   /v1/projects/:name/storage
 read     POST   /v1/units/check
 read     POST   /v1/dry-run
+operate  POST   /v1/applies
+operate  POST   /v1/applies/:id/renew
+operate  DELETE /v1/applies/:id
 operate  GET    /v1/drift
 operate  POST   /v1/drift
 read     GET    /v1/placements

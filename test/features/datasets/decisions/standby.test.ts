@@ -67,7 +67,7 @@ function scene() {
   const toldOn = (machine: string, name: string) => {
     const wanted = wantedOn(view(), machine, name);
     const lines = wanted.kind === "absent" ? "" : wanted.dropIn;
-    return [...lines.matchAll(/^Environment="(BACKUP_\w+=[^"]*)"$/gm)].map(([, pair]) => pair);
+    return [...lines.matchAll(/^Environment="(BACKUP_(?!CLUSTER)\w+=[^"]*)"$/gm)].map(([, pair]) => pair);
   };
   return { ...cluster, view, choose, place, run, lose, toldOn, copy: () => state.newestData.get(unit)?.copy };
 }
