@@ -6,6 +6,7 @@ import { artifacts } from "./artifacts/feature.ts";
 import { containers } from "./containers/feature.ts";
 import { datasets } from "./datasets/feature.ts";
 import { dns } from "./dns/feature.ts";
+import { escapes } from "./escapes/feature.ts";
 import { health } from "./health/feature.ts";
 import { maintenance } from "./maintenance/feature.ts";
 import { proxy } from "./proxy/feature.ts";
@@ -23,6 +24,7 @@ export const features: readonly Feature[] = [
   replicaSets,
   containers,
   artifacts,
+  escapes,
   rollouts,
   proxy,
   dns,

@@ -10,6 +10,7 @@ import { projectOf } from "../../features/containers/options/compose.ts";
 import type { BackupView } from "../../features/datasets/routes/backup-view.ts";
 import { poolProblem } from "../../features/datasets/routes/pool.ts";
 import { walArchiveProblems } from "../../features/datasets/routes/wal-archives.ts";
+import { escapeProblems } from "../../features/escapes/routes.ts";
 import { proxyProblems } from "../../features/proxy/routes/problems.ts";
 import { replicationProblems } from "../../features/replica-sets/decisions/problems.ts";
 import type { VolumeView } from "../../features/volumes/routes/contract.ts";
@@ -241,6 +242,7 @@ export function findProblems(cluster: ClusterView, nowMs: number = Date.now()): 
     ...machines.flatMap((machine) => loginProblem(machine, members) ?? []),
     ...machines.flatMap((machine) => poolProblem(machine) ?? []),
     ...replicationProblems(cluster.units),
+    ...escapeProblems(cluster.units),
     ...walArchiveProblems(cluster.units),
     ...members.flatMap((member) => certificateProblem(member, nowMs) ?? []),
     ...unitProblems(cluster),

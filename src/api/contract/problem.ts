@@ -43,6 +43,7 @@ export const problemKinds = {
   "certificate-expired": "critical",
   "certificate-expiring": "warning",
   "data-unprotected": "warning",
+  "process-escaped": "critical",
   "wal-archive-failing": "critical",
   "backup-failed": "warning",
   "backup-missing": "warning",

@@ -232,6 +232,12 @@ export const unitView = z.strictObject({
     .string()
     .nullable()
     .describe("the step that the unit is waiting for, such as `failover from m2: lease expires in 3.2 s`"),
+  escapes: z
+    .array(z.strictObject({ unit: z.string(), pid: z.int(), cgroup: z.string(), claim: z.string() }))
+    .optional()
+    .describe(
+      "processes outside the cluster's units that use `claim`, a directory or port of this exclusive unit",
+    ),
   isWalArchiveFailing: z
     .boolean()
     .optional()

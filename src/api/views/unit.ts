@@ -211,6 +211,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
     replication: replicationOf(leader, name),
     proxy: proxyOf(leader, name),
     portWarning: leader.publishedPorts.warningOf(name) ?? leader.healthChecks.warningOf(name),
+    escapes: leader.escapes.of(name),
     isWalArchiveFailing: leader.walArchives.isFailing(name) || undefined,
     isRepositoryShared: leader.snapshotCosts.isShared(name) || undefined,
     slowSnapshots: cost && { ...cost, remedy: remedyFor(leader, name) },

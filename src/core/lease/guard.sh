@@ -93,6 +93,51 @@ logged_in() {                              # processes of units in login session
   return $found
 }
 
+kill_escapes() {                           # the lines $1 of find_escapes. A login through SSH or at the console loses only that process.
+  local unit pid cgroup claim name service pids=
+  local -A ended=()
+  while read -r unit pid cgroup claim; do
+    [ "$pid" ] && [[ $(</proc/$pid/cgroup) == *0::"${cgroup%%\?*}"* ]] || continue
+    pids+=" $pid" name=${cgroup##*/} service=
+    echo "killing $pid: it uses $claim outside $unit"
+    [[ $name =~ ^session-(.*)\.scope$ && $(</run/systemd/sessions/${BASH_REMATCH[1]}) =~ SERVICE=([a-z]*) ]] && service=${BASH_REMATCH[1]}
+    if [ ! "${ended[$cgroup]}" ] && { is_container "$cgroup" || [[ $service == @(su|sudo|runuser) || $name != session-* && -e /run/systemd/transient/$name ]]; }; then
+      ended[$cgroup]=1
+      # Its manager must not start it again.
+      if [[ $cgroup =~ /docker[-/]([0-9a-f]{64}) ]]; then timeout 5 docker stop -t 0 ${BASH_REMATCH[1]} >/dev/null &
+      elif [[ $name == *.service ]]; then timeout 5 systemctl stop --no-block -- "$name" & fi
+      echo 1 >"$ROOT$cgroup/cgroup.kill"
+    fi
+    kill -KILL $pid
+  done <<<"$1"
+  echo $pids >$D/escaped.$me
+}
+
+escaped() {                                # a process that has survived its SIGKILL. A slow search is no reason for a reboot.
+  local p pids=
+  read -r pids <$D/escaped.$me
+  for p in $pids; do [ -e /proc/$p/ns/mnt ] && return 0; done
+  return 1
+}
+
+end_escapes() {                            # a process of its own. It searches during the grace, and again when the units can start nothing more.
+  local f units=() found seen= is_last=
+  for f in $(grep -lxF "Requisite=$T" $(grep -l '^# Claim: ' $UNITS/*.d/zz-flotilla.conf) /dev/null); do f=${f%.d/*} units+=("${f##*/}"); done
+  while ((${#units[@]})) && [ ! -s $D/valid ]; do
+    clock
+    ((now < over)) && busy || is_last=1
+    found=$(D=${D%/delay-*} find_escapes "${units[@]}") seen+=${found:0:1}
+    while clock; ((now < over)) && { [ "$found" ] || busy; }; do read -r -t 0.02 -u $quiet; done
+    [ -s $D/valid ] || kill_escapes "$found"
+    [[ $is_last && ! $found ]] && : >$D/searching.$me
+    [[ $is_last && ! $seen ]] && break     # otherwise until the next lease, because a daemon may restart what was killed
+    ((now < end)) || read -r -t 1 -u $quiet
+  done
+  : >$D/searching.$me >$D/escaped.$me
+}
+
+searching() { [ -s $D/searching.$me ] && ((now < end)); }
+
 stopping() {                               # a stop of the target, of either guard, that may still reach PID 1: it must not hit the next lease
   local f
   for f in $D/stopping.*; do [ -e "$f" ] && return 0; done
@@ -104,10 +149,10 @@ ask_stop() {                               # noted before it is sent, and until 
   { timeout 5 systemctl stop --no-block $T; rm -f $D/stopping.$me.$now; } &
 }
 
-exclusive_left() { busy || outside || set_up || [ -s $D/copies.$me ] || [ -s $D/unmounting.$me ] || mounts_left || logged_in; }
+exclusive_left() { busy || outside || set_up || [ -s $D/copies.$me ] || [ -s $D/unmounting.$me ] || mounts_left || logged_in || escaped; }
 releasing() { [ -s $D/copies.$peer ] || [ -s $D/unmounting.$peer ]; } # the other guard, which would unmount what is mounted next
 ungating() { [ -s $D/ungating.a ] || [ -s $D/ungating.b ]; } # a busy host may delay it until the next lease, whose gates it would take
-left() { [ -s $D/held ] || stopping || ungating || releasing || exclusive_left; }
+left() { [ -s $D/held ] || stopping || ungating || releasing || searching || exclusive_left; }
 
 nap() {                                    # to the next tick, or to the first of the instants given
   local t=$TICK at p= last=$now
@@ -201,6 +246,8 @@ begin() {
   set -- $D/placed/*                       # a machine on which nothing exclusive may run is not rebooted for being slow
   { { [ -e "$1" ] || exclusive_left; } && last_resort; } &
   echo "lease over ($dl), fencing"
+  echo 1 >$D/searching.$me
+  end_escapes &
   mounts_left && copies=" (${shown#|}) " && { echo 1 >$D/copies.$me; sweep & }
 }
 
@@ -247,7 +294,7 @@ comes_back() {                             # whether PID 1 starts this guard aga
 
 clock
 load
-: >$D/copies.$me >$D/unmounting.$me >$D/ungating.$me # this work ended with the guard that had begun it
+: >$D/copies.$me >$D/unmounting.$me >$D/ungating.$me >$D/escaped.$me # this work ended with the guard that had begun it
 rm -f $D/stopping.$me $D/stopping.$me.*
 if [ "$2" = post ]; then                   # by PID 1 when a guard has ended
   if [ "$SERVICE_RESULT" = success ]; then # it was told to end

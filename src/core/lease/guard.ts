@@ -1,5 +1,6 @@
 import { shellScript } from "../../util/shell-script.ts";
 import { guardTickMs, type LeaseParameters } from "./bound.ts";
+import { escapeFunctions } from "./claims.ts";
 import { commonScript } from "./common.ts";
 import { leaseTarget } from "./paths.ts";
 
@@ -19,5 +20,6 @@ export function guardScript(lease: LeaseParameters): string {
 GRACE=${centiseconds(lease.graceMs)} UNMOUNT=${centiseconds(lease.unmountAfterMs)} REBOOT=${centiseconds(lease.rebootAfterMs)} TICK=${centiseconds(guardTickMs)}
 T=${leaseTarget} OVERDUE=${overdueMs / 1000}
 ${commonScript}
+${escapeFunctions()}
 ${shellScript("core/lease/guard.sh")}`;
 }

@@ -45,7 +45,7 @@ TMOUT='' read -r cluster epoch seq given_up || exit
 epoch=$((10#$epoch)) seq=$((10#$seq))
 read -r machine </etc/machine-id
 
-directories=($D/{conn,placed,starting,started,mounts,outside,setups,copies,gated,ran})
+directories=($D/{conn,placed,starting,started,mounts,outside,setups,copies,gated,arrived,ran})
 for f in "${directories[@]}"; do [ -d $f ] || mkdir -p "${directories[@]}" 2>/dev/null || die write; done
 exec {lock}>>$D/lock || die write
 flock -w 10 $lock || die lock
@@ -164,6 +164,7 @@ gate() {                                   # the mount first: no gate without th
     [ -e "$C/mounts/$1" ] && { read -r known <"$C/mounts/$1"; [ "$known" = "$3" ] || return; }
     [ "$known" ] || echo "$3" >"$C/mounts/$1" || die write
   fi
+  [ -e "$D/arrived/$1" ] || echo $now >"$D/arrived/$1" || die write
   echo "$2" >"$D/gated/$1" && echo "$2" >"$C/placed/$1" || die write
   answer=ok
 }
@@ -191,7 +192,7 @@ forget() {
   local traces=()
   everywhere has_left "$1"
   [ $answer = ok ] || return
-  rm -f "${traces[@]}" "$D/starting/$1" "$D/started/$1" "$D/copies/$1" "$D/gated/$1" "$D/ran/$1" "$RESTORE/$1" || die write
+  rm -f "${traces[@]}" "$D/starting/$1" "$D/started/$1" "$D/copies/$1" "$D/gated/$1" "$D/arrived/$1" "$D/ran/$1" "$RESTORE/$1" || die write
 }
 copied() {                                 # whether another mount namespace than PID 1's has $root of device $dev; false if PID 1's has it too
   local there=(-e " $dev $root/" -e " $dev $root ")

@@ -2,6 +2,7 @@
 
 import { type Clock, sleep } from "../../util/clock.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
+import { hooksOf } from "../feature.ts";
 import { dropInPath, notesSetup, pathsIn, whileWriting } from "../lease/drop-in.ts";
 import { checkLoadedUnit } from "../lease/loaded-unit.ts";
 import type { MachineFile } from "../lease/machine-files.ts";
@@ -105,7 +106,7 @@ export function createExecutor(
         return noteLoaded(link, observed, unit);
       case "remove":
         // Regardless of the observed state: only a stop that systemd confirms after the gate is removed is a proof.
-        await stop(unit);
+        await stop(unit).then(() => confirmStop(link, observed, unit));
         await reloads.around(() => removeFiles(link, unit, observed.of(unit).dropIn));
         // Until systemd had unloaded the file, anything could have started the unit again.
         if (isTemplate(unit) || (await link.states([unit])).some(isRunning)) await stop(unit);
@@ -133,7 +134,7 @@ export function createExecutor(
       case "release":
         // Its files may still be there, because it is awaited elsewhere. As for "remove", only a confirmed stop counts.
         if (isOurs(observed.of(unit))) {
-          await stop(unit);
+          await stop(unit).then(() => confirmStop(link, observed, unit));
           await link.forget(unit);
           observed.note(unit, { started: undefined, asked: undefined });
         }
@@ -142,6 +143,10 @@ export function createExecutor(
         return callbacks.renewGeneration(unit, step.generation, step.reason);
     }
   };
+}
+
+async function confirmStop(link: MachineLink, observed: ObservedUnits, unit: string): Promise<void> {
+  for (const hooks of hooksOf("scripts")) await hooks.confirmStop?.(link, unit, observed.of(unit).dropIn);
 }
 
 function endStart(observed: ObservedUnits, callbacks: StepCallbacks, unit: string, generation: number): void {

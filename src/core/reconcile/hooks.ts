@@ -46,6 +46,8 @@ interface StartAndStopHooks {
   failureFile?(view: View, unit: string): FailureFile | undefined;
   /** Units that run once more on a machine after another unit has stopped there. At most one feature provides this. */
   readonly finalRuns?: FinalRuns;
+  /** Called when systemd has confirmed the stop of a unit that leaves its machine. Rejects if that stop is no proof. */
+  confirmStop?(link: MachineLink, unit: string, dropIn: string | undefined): Promise<void>;
   /** Called before each step that removes a unit, in the reverse order of the features. A rejection keeps the unit there. */
   beforeRemovalStep?(machine: ConnectedMachine, unit: string): Promise<void>;
 }

@@ -174,6 +174,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     checkReplica: async () => "intact",
     flushReplica: (path) => act(`flush ${path}`, () => {}),
     setReplicaAside: (path) => act(`set aside ${path}`, () => {}),
+    findEscapes: async () => [],
     measureData: async () => "",
     listData: async () => [],
     deleteData: (_, { path }) => act(`delete ${path}`, () => {}),

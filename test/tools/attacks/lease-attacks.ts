@@ -1,4 +1,5 @@
 import type { Attack } from "./attack.ts";
+import { attacksOnClaims } from "./attacks-on-claims.ts";
 import { attacksOnFence } from "./attacks-on-fence.ts";
 import { attacksOnLease } from "./attacks-on-lease.ts";
 import { attacksOnMounts } from "./attacks-on-mounts.ts";
@@ -9,4 +10,5 @@ export const attacks: readonly Attack[] = [
   ...attacksOnLease,
   ...attacksOnMounts,
   ...attacksOnSetups,
+  ...attacksOnClaims,
 ];

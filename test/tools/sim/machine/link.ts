@@ -110,6 +110,7 @@ export async function connectSimulated(
       findListeners: async () => [],
       tryPort: async () => undefined,
       maintainFirewall: async () => undefined,
+      findEscapes: async () => [],
       measureData: async () => "",
       inspectPool: async () => undefined,
       mountUsers: async () => [],

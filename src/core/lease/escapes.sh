@@ -1,0 +1,121 @@
+# shellcheck shell=bash disable=SC2154 # the caller sets D and UNITS
+# Finds processes outside the cluster's units that write to the data of an exclusive unit, or listen on its port. The unit's drop-in
+# lists both: see claims.ts. The guards use this during a fence, so it reads only /proc, and never walks the data.
+
+find_escapes() {                           # UNIT...: prints "UNIT PID CGROUP CLAIM" for each
+  local unit line pid file link inode data=() ports=() files=()
+  local -A cgroups=() written=() sockets=() containers=()
+  for unit; do
+    file=$UNITS/$unit.d/zz-flotilla.conf
+    [[ -e $D/gated/$unit && -e $file ]] && while read -r line; do
+      case $line in "# Claim: /"*) data+=("$unit ${line#*: }") ;; "# Claim: "*) ports+=("$unit ${line#*: }") ;; esac
+    done <"$file"
+  done
+  ((${#data[@]} + ${#ports[@]})) || return 0
+  list_outsiders || return
+  ((${#cgroups[@]})) || return 0
+  for pid in "${!cgroups[@]}"; do files+=("/proc/$pid"); done
+  while IFS=' ' read -r file link; do
+    pid=${file#/proc/} pid=${pid%%/*}
+    case $link in
+      socket:*) inode=${link//[!0-9]/}; sockets[$inode]+=" $pid" ;;
+      */.*.sw[a-p] | */.flotilla-shared-*) ;; # an editor's swap file, and the leader's probe of shared storage
+      *) written[$pid]+=$'\n'/${link#*/} ;;
+    esac
+  done <<<"$(
+    find "${files[@]/%//fd}" -type l -perm -200 \( -lname '/*' ! -lname '/dev/*' -o -lname "${ports:+socket:*}" \) -printf '%h %l\n'
+    grep -H ' rw.s .* /' "${files[@]/%//maps}"
+    echo /proc/0 socket:0                  # so that the list is never an empty line
+  )"
+  ((${#data[@]} == 0)) || find_writers
+  ((${#ports[@]} == 0)) || find_listeners
+  return 0
+} 2>/dev/null
+
+list_outsiders() {                         # $cgroups by pid, and one pid of each container in $containers. Kernel threads are in /.
+  local line lines pid cgroup service
+  lines=$(grep -H '^0::/.' /proc/[0-9]*/cgroup)
+  [ "$lines" ] || return
+  while read -r line; do
+    cgroup=${line#*:0::} pid=${line#/proc/} pid=${pid%%/*}
+    case $cgroup in /init.scope | */flotilla.slice/* | */flotilla.*s.slice/* | */flotilla*.service) continue ;; esac
+    service=${cgroup%%.service*} service=${service##*/}
+    [[ -e $UNITS/$service.service.d/zz-flotilla.conf || -e $UNITS/${service%@*}@.service.d/zz-flotilla.conf ]] && continue
+    cgroups[$pid]=$cgroup
+    is_container "$cgroup" && containers[$cgroup]=$pid
+  done <<<"$lines"
+  return 0
+}
+
+is_container() { [[ $1 == */docker[-/]* || $1 == */nerdctl-* || $1 == */libpod-* && $1 != */libpod-conmon-* ]]; }
+
+is_younger() {                             # PID UNIT: whether the process began after the unit came to this machine
+  local stat since
+  read -r since <"$D/arrived/$2" && read -r stat <"/proc/$1/stat" || return
+  read -r -a stat <<<"${stat##*) }"
+  ((stat[19] >= since))
+}
+
+locate_data() {                            # $devices and $roots: where each of $data is in its file system
+  local i path paths=("${data[@]#* }") resolved device root point longest table
+  # The storage may be unreachable, which is a common reason for a fence.
+  resolved=$(timeout -s KILL 0.2 realpath -m -- "${paths[@]}") && mapfile -t paths <<<"$resolved"
+  table=$(</proc/1/mountinfo)
+  for i in "${!paths[@]}"; do
+    path=${paths[i]}/ longest=
+    while read -r _ _ device root point _; do
+      point=${point//\\040/ } point=${point%/}/ root=${root//\\040/ }
+      [[ $path == "$point"* && $point == "$longest"* ]] && longest=$point devices[i]=$device roots[i]=${root%/}/${path#"$point"}
+    done <<<"$table"
+  done
+}
+
+find_writers() {                           # each process has its own paths for the data, which its mounts reveal
+  local i pid file device root point options devices=() roots=() tables=()
+  for pid in "${!written[@]}" "${containers[@]}"; do tables+=("/proc/$pid/mountinfo"); done
+  ((${#tables[@]})) || return
+  locate_data
+  while read -r file _ device root point options _; do
+    [[ $options == rw* ]] || continue
+    pid=${file#/proc/} pid=${pid%%/*} root=${root//\\040/ } root=${root%/}/ point=${point//\\040/ } point=${point%/}/
+    for i in "${!devices[@]}"; do
+      [ "$device" = "${devices[i]}" ] || continue
+      if [[ $root == "${roots[i]}"* ]]; then # a container that was given the data may open them at any time
+        [[ ${written[$pid]}$'\n' == *$'\n'"${point%/}"[/$'\n']* ]] || { is_container "${cgroups[$pid]}" && is_younger "$pid" "${data[i]%% *}"; }
+      else [[ ${roots[i]} == "$root"* && ${written[$pid]} == *$'\n'"$point${roots[i]#"$root"}"* ]]
+      fi && report "$pid" "${data[i]}"
+    done
+  done <<<"$(grep -HF "$(printf ' %s \n' "${devices[@]}")" "${tables[@]}")"
+}
+
+find_listeners() {
+  local file address inode port claim pid
+  while read -r file _ address _ _ _ _ _ _ _ inode _; do
+    [[ $inode && $inode != 0 ]] || continue
+    port=$((16#${address#*:}))/${file:10:3}
+    for claim in "${ports[@]}"; do
+      [ "${claim#* }" = "$port" ] && for pid in ${sockets[$inode]}; do
+        ! is_host_service "$pid" && is_younger "$pid" "${claim%% *}" && report "$pid" "$claim" && report_published "$pid" "$claim"
+      done
+    done
+  done <<<"$(grep -HTE ':0000 0[A7] ' /proc/net/{tcp,udp}{,6})"
+}
+
+is_host_service() {                        # PID. Its port is a conflict, or is on another address: the unit did not start it.
+  local name service=${cgroups[$1]##*/}
+  read -r name <"/proc/$1/comm"
+  [[ $name == sshd* ]] || [[ $name != docker-proxy && $service == *.service && $service != @(atd|cron|crond|ssh|sshd).service &&
+    ! -e /run/systemd/transient/$service ]]
+}
+
+report_published() {                       # PID CLAIM: the container for which conmon or docker-proxy holds the port
+  local cgroup words address=
+  mapfile -d '' words <"/proc/$1/cmdline"
+  [[ ${words[*]} =~ docker-proxy.*\ -container-ip\ ([0-9.]+) ]] && address=${BASH_REMATCH[1]}
+  for cgroup in "${!containers[@]}"; do
+    [[ $cgroup == "${cgroups[$1]/-conmon/}"* || $address && $(<"/proc/${containers[$cgroup]}/net/fib_trie") == *" $address"$'\n'* ]] &&
+      report "${containers[$cgroup]}" "$2"
+  done
+}
+
+report() { printf '%s\n' "${2%% *} $1 ${cgroups[$1]// /?} ${2#* }"; } # PID "UNIT CLAIM"

@@ -1,0 +1,73 @@
+import type { ControllerHooks } from "../../core/leader/hooks.ts";
+import type { Leader } from "../../core/leader/leader.ts";
+import { createQueue, type Part } from "../../core/leader/queue.ts";
+import { hasClaims } from "../../core/lease/claims.ts";
+import type { Escape } from "./state.ts";
+
+declare module "../../core/leader/leader.ts" {
+  interface Leader {
+    readonly escapes: EscapeWatch;
+  }
+}
+
+interface EscapeWatch extends Part {
+  /** Undefined if none is known. */
+  of(unit: string): Escape[] | undefined;
+}
+
+interface Search {
+  readonly nextMs: number;
+  readonly found: readonly Escape[];
+  /** Those that the previous search found too. A hook or a health check may write for a moment. */
+  readonly confirmed: readonly Escape[];
+}
+
+const INTERVAL_MS = 20_000;
+const RECHECK_MS = 3_000;
+
+/** Searches each machine that has claims. The first search waits too, because a new leader has more urgent work. */
+function watchEscapes(leader: Leader): EscapeWatch {
+  const { view, clock, controllers, watchers } = leader;
+  const searches = new Map<string, Search>();
+  const queue = createQueue<Search>(leader, {
+    restMs: [INTERVAL_MS, 4 * INTERVAL_MS],
+    decide: (machine) => {
+      const last = searches.get(machine);
+      if (!last) return {};
+      const againMs = last.nextMs - clock.now();
+      return againMs > 0 ? { againMs } : { task: last };
+    },
+    perform: async (machine, last) => {
+      const { link, units } = controllers.get(machine) ?? {};
+      const claiming = [...(units?.units() ?? [])].filter((unit) => hasClaims(units?.of(unit).dropIn));
+      const found = link && claiming.length > 0 ? await link.findEscapes(claiming) : [];
+      const confirmed = found.filter(({ unit, cgroup }) =>
+        last.found.some((one) => one.unit === unit && one.cgroup === cgroup),
+      );
+      const nextMs = clock.now() + (found.length > 0 ? RECHECK_MS : INTERVAL_MS);
+      if (claiming.length > 0) searches.set(machine, { nextMs, found, confirmed });
+      else searches.delete(machine);
+      if (JSON.stringify(confirmed) !== JSON.stringify(last.confirmed))
+        watchers.touch([...last.confirmed, ...confirmed].map(({ unit }) => unit));
+    },
+  });
+  return {
+    look: (units) => {
+      for (const unit of units) {
+        const machine = view.homeOf(unit) ?? "";
+        if (searches.has(machine) || !hasClaims(controllers.get(machine)?.units?.of(unit).dropIn)) continue;
+        searches.set(machine, { nextMs: clock.now() + INTERVAL_MS, found: [], confirmed: [] });
+        queue.look([machine]);
+      }
+    },
+    end: queue.end,
+    of: (unit) => {
+      const own = searches.get(view.homeOf(unit) ?? "")?.confirmed.filter((one) => one.unit === unit);
+      return own?.length ? own : undefined;
+    },
+  };
+}
+
+export const hooks: ControllerHooks = {
+  controllers: [{ rank: 217, name: "escapes", watches: ["units"], create: watchEscapes }],
+};

@@ -1,0 +1,31 @@
+import { type Catalog, groupFilter } from "../../core/schedule/catalog.ts";
+import { isExclusive } from "../../core/schedule/exclusive.ts";
+import { specOf } from "../datasets/decisions/spec.ts";
+import { mayHoldState } from "../datasets/options/state-directories.ts";
+
+const withOutsiders = groupFilter(({ outsiders }) => outsiders.length > 0);
+
+/** The machine's own services write there. */
+const isSystemDirectory = (path: string): boolean => /^\/(var(\/lib|\/log)?|home|root)$/.test(path);
+
+/** The directories and ports that belong to an exclusive unit alone. A container's bind mount may be meant for sharing. */
+export function claimsOf(catalog: Catalog, name: string): string[] {
+  const unit = catalog.get(name);
+  if (!unit) return [];
+  const { directory, mounts } = specOf(catalog, name);
+  const directories = [
+    ...unit.ownState.filter(({ kind }) => kind === "plain" || kind === "data").map(({ text }) => text),
+    ...(mounts ?? [directory]),
+    unit.mount?.where,
+  ].filter(
+    (path = ""): path is string =>
+      /^\/[^\p{Cc}\\]+$/u.test(path) && mayHoldState(path) && !isSystemDirectory(path),
+  );
+  const claims = [
+    ...new Set([...directories, ...unit.flotilla.ports.map(({ port, protocol }) => `${port}/${protocol}`)]),
+  ];
+  // Where the unit files show processes outside the cgroup, those are expected, and have a proof and a fence of their own.
+  return claims.length > 0 && isExclusive(catalog, name) && withOutsiders(catalog, name).length === 0
+    ? claims
+    : [];
+}
