@@ -1,4 +1,5 @@
 import type { ClusterState, Definition } from "../../../core/cluster/state.ts";
+import { closureOf } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { isPart } from "../../../core/unit/unit.ts";
@@ -39,17 +40,18 @@ export function datasetsOfRelease(
       !specOf(catalog, service).backupUnit
     )
       continue;
-    const units = new Set(catalog.group(service).filter(isCode));
+    // A project's replicas are outside its group, and a project that only shares a network with it is inside.
+    const project = projectOfUnit(service);
+    const candidates = project === undefined ? catalog.group(service) : [...state.units.keys()];
+    const own = candidates.filter((name) => projectOfUnit(name) === project);
+    const units = new Set([...own, ...closureOf(service, catalog.requirers)].filter(isCode));
     for (let size = 0; size < units.size; ) {
       size = units.size;
       for (const { name, uses } of released)
         if (isCode(name) && uses.some((used) => units.has(used))) units.add(name);
     }
     if (!released.some(({ name }) => units.has(name))) continue;
-    const project = projectOfUnit(service);
-    const replicas =
-      project === undefined ? [] : [...state.units.keys()].filter((name) => projectOfUnit(name) === project);
-    found.set(service, [...new Set([...units, ...replicas])].sort());
+    found.set(service, [...units].sort());
   }
   return found;
 }
