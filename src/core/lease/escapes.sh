@@ -3,8 +3,8 @@
 # lists both: see claims.ts. The guards use this during a fence, so it reads only /proc, and never walks the data.
 
 find_escapes() {                           # UNIT...: prints "UNIT PID CGROUP CLAIM" for each
-  local unit line pid file link inode data=() ports=() files=()
-  local -A cgroups=() written=() sockets=() containers=()
+  local unit line pid file link inode data=() ports=() files=() containers=()
+  local -A cgroups=() written=() sockets=()
   for unit; do
     file=$UNITS/$unit.d/zz-flotilla.conf
     [[ -e $D/gated/$unit && -e $file ]] && while read -r line; do
@@ -20,6 +20,7 @@ find_escapes() {                           # UNIT...: prints "UNIT PID CGROUP CL
     case $link in
       socket:*) inode=${link//[!0-9]/}; sockets[$inode]+=" $pid" ;;
       */.*.sw[a-p] | */.flotilla-shared-*) ;; # an editor's swap file, and the leader's probe of shared storage
+      *.restoring/* | *.incoming-*/* | *.copies/*) ;; # the cluster's own copies, beside a dataset inside the claim
       *) written[$pid]+=$'\n'/${link#*/} ;;
     esac
   done <<<"$(
@@ -32,7 +33,7 @@ find_escapes() {                           # UNIT...: prints "UNIT PID CGROUP CL
   return 0
 } 2>/dev/null
 
-list_outsiders() {                         # $cgroups by pid, and one pid of each container in $containers. Kernel threads are in /.
+list_outsiders() {                         # $cgroups by pid, and the pids of containers in $containers. Kernel threads are in /.
   local line lines pid cgroup service
   lines=$(grep -H '^0::/.' /proc/[0-9]*/cgroup)
   [ "$lines" ] || return
@@ -42,7 +43,7 @@ list_outsiders() {                         # $cgroups by pid, and one pid of eac
     service=${cgroup%%.service*} service=${service##*/}
     [[ -e $UNITS/$service.service.d/zz-flotilla.conf || -e $UNITS/${service%@*}@.service.d/zz-flotilla.conf ]] && continue
     cgroups[$pid]=$cgroup
-    is_container "$cgroup" && containers[$cgroup]=$pid
+    is_container "$cgroup" && containers+=("$pid")
   done <<<"$lines"
   return 0
 }
@@ -109,12 +110,12 @@ is_host_service() {                        # PID. Its port is a conflict, or is 
 }
 
 report_published() {                       # PID CLAIM: the container for which conmon or docker-proxy holds the port
-  local cgroup words address=
+  local pid words address=
   mapfile -d '' words <"/proc/$1/cmdline"
   [[ ${words[*]} =~ docker-proxy.*\ -container-ip\ ([0-9.]+) ]] && address=${BASH_REMATCH[1]}
-  for cgroup in "${!containers[@]}"; do
-    [[ $cgroup == "${cgroups[$1]/-conmon/}"* || $address && $(<"/proc/${containers[$cgroup]}/net/fib_trie") == *" $address"$'\n'* ]] &&
-      report "${containers[$cgroup]}" "$2"
+  for pid in "${containers[@]}"; do
+    [[ ${cgroups[$pid]} == "${cgroups[$1]/-conmon/}"* || $address && $(<"/proc/$pid/net/fib_trie") == *" $address"$'\n'* ]] &&
+      report "$pid" "$2"
   done
 }
 
