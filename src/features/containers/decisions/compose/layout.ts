@@ -37,18 +37,13 @@ export function datasetPathOf(project: string, source: string): string {
   return tidy(`${dataDirectoryOf(project)}/${below}`);
 }
 
-function isExternal(volume: Value): boolean {
-  const external = volume.get("external");
-  return external.node?.kind === "map" || external.boolean() === true;
-}
+const isExternal = (volume: Value): boolean => volume.get("external").boolean() === true;
 
 /** The name that Docker gives to a declared volume. */
 export function volumeNameOf({ name, root }: Project, key: string): string {
   const volume = root.get("volumes").get(key);
-  const external = volume.get("external");
-  const given = (external.node?.kind === "map" ? external : volume).get("name");
   return (
-    given.text([/^\w[\w.-]{0,254}$/, "a name of letters, digits and _ . -"]) ??
+    volume.get("name").text([/^\w[\w.-]{0,254}$/, "a name of letters, digits and _ . -"]) ??
     (isExternal(volume) ? key : `${name}_${key}`)
   );
 }

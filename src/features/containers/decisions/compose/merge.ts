@@ -27,7 +27,7 @@ export function normalize(node: Node, path = ""): Node {
     return { ...node, items: node.items.map((one) => normalize(one, path)) };
   if (node.kind !== "map") return node;
   // The former syntax of an external network's name.
-  const external = path === "networks/*" ? node.entries.get("external") : undefined;
+  const external = path === "networks/*" || path === "volumes/*" ? node.entries.get("external") : undefined;
   if (external?.kind === "map")
     return normalize(
       tagged(

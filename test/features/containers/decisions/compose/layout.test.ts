@@ -48,7 +48,7 @@ test("empty paths, writable files and external volumes join the dataset", () => 
   const volumes = "/opt/a:/a, /opt/a/b:/b:ro, ~/c:/c, ./app.db:/app.db, d:/d, e:/e, /srv/r:/r:ro, /run/x:/x";
   const project = apply(
     volumes,
-    "volumes: { d: { external: true }, e: { driver_opts: { type: none, o: bind, device: /e } } }",
+    "volumes: { d: { external: { name: d } }, e: { driver_opts: { type: none, o: bind, device: /e } } }",
   );
   const replicated = [
     "paths/opt/a:/a",
