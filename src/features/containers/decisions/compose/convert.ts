@@ -17,7 +17,7 @@ import {
   readSource,
 } from "./load.ts";
 import { readMounts, writableDirectories } from "./mounts.ts";
-import { convertNetwork } from "./networks.ts";
+import { convertNetwork, isMacvlan } from "./networks.ts";
 import { groupingNetworks, isAnyShared } from "./shared-networks.ts";
 import { type Archive, convertVolume, type DataMount } from "./storage.ts";
 import { type OutputFile, scriptOf, UnitWriter } from "./unit.ts";
@@ -201,7 +201,10 @@ function convertGroup(
   for (const pair of extension.get("metadata").texts([/^[\w.-]+=[\w./:-]+$/, "a list of KEY=VALUE"]))
     for (const one of placed) one.add("X-Fleet", "MachineMetadata", pair);
   const members = containers.filter(({ replicas }) => replicas === undefined);
-  if (hasData || extension.get("address").isSet || members.some(({ writesOutside }) => writesOutside))
+  const hasAddress =
+    extension.get("address").isSet ||
+    members.some(({ networks }) => networks.some((key) => isMacvlan(project, key)));
+  if (hasData || hasAddress || members.some(({ writesOutside }) => writesOutside))
     for (const one of members) one.unit.add("X-Flotilla", "Exclusive", "yes");
   for (const item of extension.get("address").oneOrMore()) {
     const text = item.text(forms.line);

@@ -101,7 +101,10 @@ export const keys = {
   },
   "service.networks": {
     supported: words("aliases ipv4_address ipv6_address mac_address"),
-    ignored: each("priority gw_priority", "Podman chooses the order of networks"),
+    ignored: {
+      ...each("priority gw_priority", "Podman chooses the order of networks"),
+      ...each("driver_opts interface_name link_local_ips", "Podman configures the interface"),
+    },
   },
   "service.ports": {
     supported: words("target published host_ip protocol"),
@@ -119,10 +122,16 @@ export const keys = {
   "service.volumes.tmpfs": { supported: words("size mode") },
   network: {
     supported: words("name driver driver_opts external internal enable_ipv6 ipam labels"),
-    ignored: { attachable: swarm },
+    ignored: { attachable: swarm, enable_ipv4: "the subnets in ipam decide" },
   },
-  "network.ipam": { supported: words("driver config") },
-  "network.ipam.config": { supported: words("subnet gateway ip_range") },
+  "network.ipam": {
+    supported: words("driver config"),
+    ignored: { options: "it applies to Docker's driver" },
+  },
+  "network.ipam.config": {
+    supported: words("subnet gateway ip_range"),
+    ignored: { aux_addresses: "exclude these addresses with ip_range" },
+  },
   volume: { supported: words("name driver driver_opts external"), ignored: { labels: unlabelled } },
   "volume.driver_opts": { supported: words("type device o") },
   secret: {

@@ -1,7 +1,7 @@
 import { mapNode, type Node, type Text, textNode } from "./document.ts";
 
 // Override files and `extends`, by the rules of the Compose specification. A path is a list of keys joined by slashes, with `*`
-// for the name of a service or network.
+// for the name of a service, network or volume.
 
 /** These may be a list of `KEY=VALUE` or of names, and are merged as mappings. */
 const mappings =
@@ -12,7 +12,7 @@ const replaced = /^services\/\*\/(command|entrypoint|healthcheck\/test)$/;
 const byTarget = /^services\/\*\/(volumes|devices|secrets|configs)$/;
 
 const below = (path: string, key: string): string =>
-  path === "" ? key : `${path}/${path === "services" || path === "networks" ? "*" : key}`;
+  path === "" ? key : `${path}/${["services", "networks", "volumes"].includes(path) ? "*" : key}`;
 
 /** Gives the values that have several forms the one in which they are merged. */
 export function normalize(node: Node, path = ""): Node {

@@ -93,7 +93,7 @@ export function convertNetwork(whole: Project, key: string, isGrouping: boolean)
   const unit = new UnitWriter(project, `${project}-${key}`);
   const isExternal = network.get("external").boolean();
   const name = networkNameOf(whole, key);
-  if (network.get("driver").oneOf("bridge", "overlay") === "overlay")
+  if (network.get("driver").oneOf("bridge", "overlay", "macvlan") === "overlay")
     network.get("driver").warn("is replaced by bridge, because the project runs on one machine");
   unit.identify("Network", key);
   unit.add("Network", "NetworkName", name);
@@ -106,7 +106,8 @@ export function convertNetwork(whole: Project, key: string, isGrouping: boolean)
   unit.add("Service", "RuntimeDirectory", `flotilla-compose/@${name}`);
   if (network.get("internal").boolean()) unit.add("Network", "Internal", "true");
   if (network.get("enable_ipv6").boolean()) unit.add("Network", "IPv6", "true");
-  writeDriverOptions(unit, network.get("driver_opts"));
+  if (network.get("driver").text() === "macvlan") writeMacvlan(unit, network);
+  else writeDriverOptions(unit, network.get("driver_opts"));
   const ipam = network.get("ipam").check("network.ipam");
   ipam.get("driver").oneOf("default");
   for (const config of ipam.get("config").items()) {
@@ -122,6 +123,27 @@ export function convertNetwork(whole: Project, key: string, isGrouping: boolean)
   // While no container uses it, it could otherwise move away, and the next one could not be added.
   unit.add("X-Fleet", "MachineOf", `${project}.service`);
   return unit.finish(`${unit.stem}.network`);
+}
+
+/** Its containers have addresses on the machines' own network, so they must never run twice. */
+export const isMacvlan = (project: Project, key: string): boolean =>
+  project.root.get("networks").get(key).get("driver").text() === "macvlan" ||
+  definedSettings(project, networkNameOf(project, key)).some(
+    ([option, value]) => option === "Driver" && value === "macvlan",
+  );
+
+function writeMacvlan(unit: UnitWriter, network: Value): void {
+  const options = network.get("driver_opts");
+  unit.add("Network", "Driver", "macvlan");
+  unit.add("Network", "Options", `parent=${options.get("parent").required(forms.name)}`);
+  for (const [key, value] of options.entries())
+    if (key === "macvlan_mode") unit.add("Network", "Options", `mode=${value.required(forms.name)}`);
+    else if (key !== "parent") value.warn("is ignored: it applies to Docker's driver");
+  if (!network.get("ipam").get("config").isSet)
+    network.get("ipam").refuse("must have config, with the subnet of the parent");
+  network.warn(
+    "needs its parent interface on every machine, and neither resolves names nor publishes ports; give each container an ipv4_address, and also the default network",
+  );
 }
 
 const driverOptionRemedies = new Map([

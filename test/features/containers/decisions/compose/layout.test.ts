@@ -48,14 +48,14 @@ test("empty paths, writable files and external volumes join the dataset", () => 
   const volumes = "/opt/a:/a, /opt/a/b:/b:ro, ~/c:/c, ./app.db:/app.db, d:/d, e:/e, /srv/r:/r:ro, /run/x:/x";
   const project = apply(
     volumes,
-    "volumes: { d: { external: { name: d } }, e: { driver_opts: { type: none, o: bind, device: /e } } }",
+    "volumes: { d: { external: { name: old } }, e: { driver_opts: { type: none, o: bind, device: /e } } }",
   );
   const replicated = [
     "paths/opt/a:/a",
     "paths/opt/a/b:/b:ro",
     "home/c:/c",
     "directories/app.db:/app.db",
-    "volumes/d:/d",
+    "volumes/old:/d",
     "paths/e:/e",
   ];
   assert.equal(binds(project), [
