@@ -31,6 +31,7 @@ import { askReady, reportLostProtection } from "./protection.ts";
 import { recoverState } from "./recovery.ts";
 import { findRelease } from "./release.ts";
 import { expectCurrentAuthority, renewExpired } from "./renewal.ts";
+import { beginRescue, completeRescue, isRescue } from "./rescue.ts";
 import { problemOfError, type Run, withoutFailed } from "./run.ts";
 import { inspectMachines, isBlank, type Site } from "./survey.ts";
 import { clockPpmOf, judgeClocks, judgeCount, judgeNames, type MachineProblem } from "./verdict.ts";
@@ -47,7 +48,7 @@ async function bringUpAndRotate(
 ): Promise<readonly MachineView[] | undefined> {
   const sites = await inspectMachines(run, logins);
   if (run.isRecovering) await recoverState(run, sites);
-  let machines = await bringUp(run, sites, true);
+  let machines = await (isRescue(run) ? rescue(run, sites, logins) : bringUp(run, sites, true));
   while (!run.isDry && isCaRotating(run.state)) {
     const waiting = listedMembers(run).filter(({ name }) => run.report.hasFailed(name));
     if (!machines || waiting.length > 0) {
@@ -62,6 +63,15 @@ async function bringUpAndRotate(
     );
   }
   return machines;
+}
+
+async function rescue(
+  run: Run,
+  sites: readonly Site[],
+  logins: readonly Login[],
+): Promise<readonly MachineView[] | undefined> {
+  const restore = await beginRescue(run, sites);
+  return run.isDry ? undefined : bringUp({ ...run, restore }, await inspectMachines(run, logins), true);
 }
 
 const unfinished = (waiting: readonly string[]): MachineProblem => ({
@@ -117,6 +127,7 @@ async function bringUp(
       .map(({ machine }) => machine);
     const before = outdated && (await askReady(run, clientOf(run, credentials, outdated, others)));
     const client = await assembleMembers(run, assembling);
+    await completeRescue(run, client);
     await enrolMachines(run, client, withoutFailed(run, own));
     await retireMembers(run, client, withoutFailed(run, own));
     const machines = await awaitReady(run, client, own);

@@ -390,7 +390,7 @@ async function reachCluster(run: Run, { members, credentials }: Assembling): Pro
   const limit = {
     ms: leaderLimitMs,
     message: `cannot reach a member that has quorum (tried ${members.map(({ machine }) => machine.name).join(", ")})`,
-    hint: `a majority of the members must be up, and TCP ports ${ports} must be reachable between members and from this host. No new cluster was created`,
+    hint: `a majority of the members must be up, and TCP ports ${ports} must be reachable between members and from this host. No new cluster was created; if the majority is lost for good, use --rescue`,
   };
   let turn = 0;
   return waitFor(run, limit, async () => {

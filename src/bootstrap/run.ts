@@ -94,6 +94,8 @@ export interface Run {
   readonly restore: Backup | undefined;
   /** The state directory is lost, and is rebuilt from the members. */
   readonly isRecovering: boolean;
+  /** The quorum is lost for good, and the cluster continues from the surviving members. */
+  readonly isRescuing: boolean;
   readonly rotated: ReadonlySet<Rotation>;
   /** Replace the hints of the machines' errors, by error code. */
   readonly hints?: Readonly<Record<string, string>>;

@@ -20,6 +20,8 @@ export interface StateDirectory {
   setFounding(founding: Founding): void;
   /** Makes this the directory of a cluster that already exists. */
   adopt(cluster: string): void;
+  /** Makes this the directory of a cluster that is yet to be founded, with the same keys. */
+  renewClusterId(): void;
   /** The accepted host key of `address:port`. */
   hostKey(place: string): string | undefined;
   pinHostKey(place: string, hostKey: string): void;
@@ -89,6 +91,10 @@ export function openStateDirectory(given: string, name: string, isDry: boolean):
       // One write, so that an interruption cannot leave the id of a running cluster that may be founded again.
       state.cluster = cluster;
       set(state, "founding", "done");
+    },
+    renewClusterId: () => {
+      state.founding = "none";
+      set(state, "cluster", randomUUID() as string);
     },
     founding: () => state.founding,
     setFounding: (founding) => set(state, "founding", founding),

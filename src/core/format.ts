@@ -49,6 +49,7 @@ export const introducedIn = {
   "earlier-definitions": 12,
   "restore-points": 12,
   "pull-policy": 12,
+  "crash-events": 12,
   "supplied-programs": 12,
   "earlier-failures": 12,
   "slow-starts": 12,

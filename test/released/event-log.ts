@@ -97,6 +97,9 @@ export function* eventLog(state) {
   yield { kind: "renew-generation", held: held(by), reason: "its lease expired" };
   for (const isHealthy of [false, true])
     yield { kind: "health", held: held(by), isHealthy, reason: "status 500", counts: false };
+  if (state.format >= 12)
+    for (const result of ["signal", "exit-code", "oom-kill"])
+      yield { kind: "crashed", unit: by, machine: "a", result, status: 9 };
   yield { kind: "failed", held: held(by), givesUp: "it keeps failing" };
   yield { kind: "done", held: held(by) };
   for (const [changes, phases] of [

@@ -290,7 +290,7 @@ const staleUnsupported = () =>
 
 const noLeader = () =>
   new FlotillaError("no-leader", "the cluster has no leader", {
-    hint: "quorum requires a majority of the members to be up and connected; run systemctl status flotillad on each member",
+    hint: "quorum requires a majority of the members to be up and connected; run systemctl status flotillad on each member. If the majority is lost for good, delete the lost machines from cluster.toml, and run: flotillactl bootstrap cluster.toml --rescue",
   });
 
 /**

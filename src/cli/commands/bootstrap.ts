@@ -15,6 +15,7 @@ interface BootstrapOptions {
   readonly example?: boolean;
   readonly restore?: string;
   readonly recover?: boolean;
+  readonly rescue?: boolean;
   readonly rotate?: readonly Rotation[];
 }
 
@@ -41,6 +42,12 @@ function defineBootstrap(command: Command): void {
         "--recover",
         "rebuild a lost state directory from the members, and replace the CA",
       ).conflicts("restore"),
+    )
+    .addOption(
+      new Option(
+        "--rescue",
+        "continue from the surviving members after a permanent loss of quorum, and remove the machines that the file omits",
+      ).conflicts(["restore", "recover", "rotate"]),
     )
     .option(
       "--rotate <what>",

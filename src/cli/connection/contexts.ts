@@ -56,9 +56,12 @@ export function writeContexts(contexts: Contexts): void {
 }
 
 /** Saves a cluster. A new one becomes the default. Returns its name here, which differs if another cluster has its name already. */
-export function noteContext(name: string, context: Context): string {
+export function noteContext(name: string, context: Context, isSuccessor = false): string {
   const { current, clusters } = readContexts();
-  const known = Object.entries(clusters).find(([, { cluster }]) => cluster === context.cluster)?.[0];
+  // A rescued cluster has a new ID, and the state directory of its predecessor.
+  const known = Object.entries(clusters).find(
+    ([, { cluster, caFile }]) => cluster === context.cluster || (isSuccessor && caFile === context.caFile),
+  )?.[0];
   const here = known ?? (clusters[name] ? `${name}-${context.cluster.slice(0, 4)}` : name);
   const isSame = JSON.stringify(clusters[here]) === JSON.stringify(context);
   if (!isSame || current === null)

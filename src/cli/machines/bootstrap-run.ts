@@ -10,6 +10,7 @@ import {
   resolvePath,
 } from "../../bootstrap/cluster-file.ts";
 import { operatorCertificates, operatorIdentities } from "../../bootstrap/login.ts";
+import { isRescue } from "../../bootstrap/rescue.ts";
 import type { Rotation, Run } from "../../bootstrap/run.ts";
 import { createReport, type Report } from "../../bootstrap/run.ts";
 import {
@@ -37,6 +38,7 @@ export interface BootstrapOptions {
   readonly stateDir?: string;
   readonly restore?: string;
   readonly recover?: boolean;
+  readonly rescue?: boolean;
   readonly rotate?: readonly Rotation[];
   /** Its passphrase encrypts the private keys of the state directory, and its SSH key is tried first. */
   readonly global: GlobalOptions;
@@ -56,9 +58,10 @@ export const runBootstrap = (path: string, options: BootstrapOptions): Promise<B
   withRun(path, options, async (run) => {
     const { file, state, report, isDry } = run;
     const say = options.isQuiet ? () => {} : tell;
+    const isSuccessor = isRescue(run);
     const machines = await bootstrap(run);
     summarize(report, isDry, say);
-    if (machines && !isDry) say(remember(file, state, identityFileOf(file, options.global)));
+    if (machines && !isDry) say(remember(file, state, identityFileOf(file, options.global), isSuccessor));
     return {
       hasFailed: report.failures.length > 0,
       lines: formatTable(machines && !isDry ? table(machines) : []),
@@ -121,6 +124,7 @@ export async function withMachines<Result>(
       isDry,
       restore,
       isRecovering: options.recover ?? false,
+      isRescuing: options.rescue ?? false,
       clock: systemClock,
       rotated: new Set(options.rotate),
       progress: showProgress,
@@ -170,6 +174,7 @@ function remember(
   { name, machines, memberPort, jump }: ClusterFile,
   state: StateDirectory,
   identityFile: string | undefined,
+  isSuccessor: boolean,
 ): string {
   const endpoints = machines
     .filter(({ isMember }) => isMember)
@@ -193,7 +198,7 @@ function remember(
     ...(publicAddresses.length === 0 ? {} : { publicAddresses: Object.fromEntries(publicAddresses) }),
   };
   try {
-    const here = noteContext(name, context);
+    const here = noteContext(name, context, isSuccessor);
     return `saved the connection settings as cluster ${here}; flotillactl now works on this host and on every member`;
   } catch (error) {
     return [

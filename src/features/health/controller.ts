@@ -9,6 +9,7 @@ import type { Leader } from "../../core/leader/leader.ts";
 import { moveGroup, type PlannedMoves } from "../../core/leader/planned-moves.ts";
 import { proposeUntilTaken, resultOf } from "../../core/leader/propose.ts";
 import { createQueue, type Part, type Verdict } from "../../core/leader/queue.ts";
+import type { Crash } from "../../core/machine/systemd/unit-state.ts";
 import type { Seen } from "../../core/reconcile/plan.ts";
 import { definitionOn, type View } from "../../core/schedule/view.ts";
 import type { Unit } from "../../core/unit/unit.ts";
@@ -727,6 +728,35 @@ function createRoles(context: LeaderContext): Roles {
   };
 }
 
+/** Records in the events that systemd has restarted a unit after a failure. */
+function recordCrashes(context: LeaderContext): Part {
+  const { view, clock, log, controllers } = context;
+  const recorded = new WeakSet<Crash>();
+  /** A crash loop has an event of its own, and must not displace all others. */
+  const muted = new Set<string>();
+  const look = (unit: string): void => {
+    for (const { machine } of startsOf(view, unit)) {
+      const crash = controllers.get(machine)?.units?.of(unit).state?.crash;
+      if (!crash || recorded.has(crash)) continue;
+      recorded.add(crash);
+      if (muted.has(unit) || healthFailureOf(view.state, unit)?.isRestarting) continue;
+      muted.add(unit);
+      clock.after(CRASH_EVENT_INTERVAL_MS, () => muted.delete(unit));
+      proposeUntilTaken(context, { kind: "crashed", unit, machine, ...crash }).catch((error) =>
+        log("info", `could not record the unit's failure: ${describeError(error)}`, { unit, machine }),
+      );
+    }
+  };
+  return {
+    look: (units) => {
+      if (supports(view.state, "crash-events")) for (const unit of units) look(unit);
+    },
+    end: () => {},
+  };
+}
+
+const CRASH_EVENT_INTERVAL_MS = 60_000;
+
 declare module "../../core/leader/leader.ts" {
   interface Leader {
     readonly healthChecks: HealthChecks;
@@ -751,6 +781,7 @@ export const hooks: ControllerHooks = {
         ),
     },
     { rank: 120, name: "healthChecks", watches: ["units"], create: createHealthChecks },
+    { rank: 125, watches: ["units"], create: recordCrashes },
     { rank: 130, name: "restarts", watches: ["units"], create: createCrashLoopDetector },
     {
       rank: 140,

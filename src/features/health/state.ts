@@ -90,16 +90,31 @@ declare module "../../core/cluster/events.ts" {
 }
 
 interface HealthEvents {
+  /** `result` and `status` are systemd's Result and ExecMainStatus. */
+  crashed: UnitOnMachine & { result: string; status: number };
   healthy: UnitOnMachine;
   unhealthy: UnitOnMachine & WithReason;
 }
 
+function describeResult(result: string, status: number): string {
+  if (status !== 0 && result === "exit-code") return `exit status ${status}`;
+  return status !== 0 && ["signal", "core-dump"].includes(result) ? `killed by signal ${status}` : result;
+}
+
+function noteCrash(ctx: ApplyContext, { unit, machine, result, status }: HealthEvents["crashed"]): Answer {
+  ctx.tell({ kind: "crashed", unit, machine, result, status });
+  return done();
+}
+
 const wording: Wording<keyof HealthEvents> = {
+  crashed: ({ unit, machine, result, status }) =>
+    `${unit} failed on machine ${machine} (${describeResult(result, status)}), and systemd restarts it`,
   healthy: ({ unit, machine }) => `${unit} is healthy again on machine ${machine}`,
   unhealthy: ({ unit, machine, reason }) => `${unit} is unhealthy on machine ${machine}: ${reason}`,
 };
 
 const commands = {
+  crashed: decision(noteCrash, { format: 12 }),
   health: decision(noteHealth, {
     format: ({ isRestarting, isStarting }) => (isStarting ? 12 : isRestarting && 4),
   }),

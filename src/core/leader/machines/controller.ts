@@ -95,7 +95,7 @@ const affectedUnits = (view: View, { machine, phase, units }: MachineController)
  */
 function refuseUnadopted(state: ClusterState, { id, adoptedFrom }: MachineRecord): void {
   if (adoptedFrom !== null || !isAwaited(state, id)) return;
-  const message = `the machine is waiting to be adopted from cluster ${state.restored?.from}`;
+  const message = `the machine is waiting to be adopted from cluster ${state.restored?.from}; run flotillactl machine adopt --all, or machine confirm-dead if it is lost`;
   throw new FlotillaError("machine-waits", message, { at: id });
 }
 

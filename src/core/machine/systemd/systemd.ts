@@ -8,6 +8,7 @@ import { isVariant, parseBody, type Variant } from "../dbus/value.ts";
 import type { Lifetime } from "../ssh/lifetime.ts";
 import {
   changedState,
+  createCrashFollower,
   createRunFollower,
   lastRun,
   listedStates,
@@ -63,15 +64,15 @@ export async function openSystemd(bus: Bus, life: Lifetime): Promise<Systemd> {
   const known = new Map<string, UnitState>();
   let isWatched = (_unit: string): boolean => false;
   let onState = (_state: UnitState): void => {};
-  const runIn = createRunFollower();
+  const [runIn, crashIn] = [createRunFollower(), createCrashFollower()];
   bus.onSignal((signal) => {
     if (signal.member === "UnitRemoved" && signal.arg0 !== undefined) known.delete(signal.arg0);
     const unit = unitOfPath(signal.path);
     if (unit === undefined) return;
     if (!isWatched(unit)) return void known.delete(unit);
     const told = changedState(signal, unit, known.get(unit)?.load ?? "loaded");
-    const run = runIn(signal, told);
-    const state = told && run ? { ...told, run } : told;
+    const [run, crash] = [runIn(signal, told), crashIn(signal, told)];
+    const state = told && { ...told, ...(run && { run }), ...(crash && { crash }) };
     if (!state || isSame(state, known.get(state.name))) return;
     known.set(state.name, state);
     onState(state);

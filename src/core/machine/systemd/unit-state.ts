@@ -24,6 +24,8 @@ export interface UnitState {
   readonly sinceUs?: number;
   /** How the service's run went, with the change that ends it. */
   readonly run?: Run;
+  /** The failure after which systemd is about to restart the service. */
+  readonly crash?: Crash;
 }
 
 const changedSchema = z.tuple([z.string(), propertiesSchema, z.array(z.string())]);
@@ -91,6 +93,13 @@ export interface Run {
   readonly isPast?: true;
 }
 
+export interface Crash {
+  /** systemd's Result: "exit-code", "signal", "oom-kill", "watchdog". */
+  readonly result: string;
+  /** The exit status or signal number of the main process; 0 if another process has failed. */
+  readonly status: number;
+}
+
 const monotonic = (what: string): string => `${what}TimestampMonotonic`;
 
 /** As waitid(2) has it. */
@@ -104,8 +113,7 @@ export function createRunFollower(): (signal: Signal, state: UnitState | undefin
   // systemd reports the properties of the service just before those of the unit (see its send_changed_signal).
   let ofType: Signal | undefined;
   return (signal, state) => {
-    if (signal.member === "PropertiesChanged" && signal.arg0 === "org.freedesktop.systemd1.Service")
-      ofType = signal;
+    if (isServiceChange(signal)) ofType = signal;
     const service = ofType;
     const isAtRest = state?.active === "inactive" || state?.active === "failed";
     if (!isAtRest || service?.path !== signal.path || !state.name.endsWith(".service")) return undefined;
@@ -113,6 +121,23 @@ export function createRunFollower(): (signal: Signal, state: UnitState | undefin
     return judgeRun({ get: (name) => run.get(name) ?? unit.get(name) });
   };
 }
+
+/** Like `createRunFollower`, for a run that fails and is restarted. The restart resets these properties. */
+export function createCrashFollower(): (signal: Signal, state: UnitState | undefined) => Crash | undefined {
+  let service: Signal | undefined;
+  return (signal, state) => {
+    if (isServiceChange(signal)) service = signal;
+    if (state?.sub !== "auto-restart" || service?.path !== signal.path) return undefined;
+    const properties = changedProperties(service);
+    const [result, status] = [properties.get("Result"), properties.get("ExecMainStatus")];
+    return typeof result === "string" && result !== "success" && typeof status === "number"
+      ? { result, status }
+      : undefined;
+  };
+}
+
+const isServiceChange = ({ member, arg0 }: Signal): boolean =>
+  member === "PropertiesChanged" && arg0 === "org.freedesktop.systemd1.Service";
 
 /** How the run with these properties went; undefined: they describe no run. */
 function judgeRun(properties: Properties): Run | undefined {

@@ -141,6 +141,8 @@ function chooseFirstPrimary(now: SetSituation): SetVerdict {
   const { template, set, view } = now;
   const instances = instancesOf(template);
   const missing = instances.filter((unit) => !set?.seats[unit] || !reportOf(now, unit));
+  if (set?.data && missing.length > 0 && missing.every((unit) => isDiskLost(now, unit)))
+    return { note: describeSurvivors(now, missing) };
   if (missing.length > 0)
     return { note: `waiting for ${missing.map((unit) => machineOf(now, unit)).join(" and ")} to start` };
   const single = singleServiceOf(template);
@@ -182,6 +184,33 @@ export const firstElection = (target: string, snapshot: string | undefined): Req
   snapshot === undefined
     ? { reason: "the replica set is new", target, seed: "create" }
     : { reason: `restoring snapshot ${snapshot}`, target, seed: "staged" };
+
+function isDiskLost({ view, set }: SetSituation, unit: string): boolean {
+  const machine = view.state.machines.get(set?.seats[unit]?.machine ?? "");
+  return !machine || machine.status === "lost";
+}
+
+/** After a restore of the cluster, no record shows whether the lost instances had later writes. */
+function describeSurvivors(now: SetSituation, lost: readonly string[]): string {
+  const survivors = instancesOf(now.template)
+    .flatMap((unit) => {
+      const report = reportOf(now, unit);
+      return report && report.data === now.set?.data && !["empty", "rebuilding"].includes(report.role)
+        ? [{ ...report, unit }]
+        : [];
+    })
+    .sort((a, b) => b.epoch - a.epoch || b.position - a.position);
+  const loss = `${lost.join(" and ")} ${lost.length === 1 ? "is" : "are"} lost`;
+  if (!survivors[0]) return `${loss}, and no instance has the data; see docs/guides/disaster-recovery.md`;
+  const starting = survivors.find(({ role }) => role === "starting");
+  if (starting) return `${loss}; waiting for ${starting.unit} to start`;
+  // A server that accepts no connections reports no position.
+  const isRanked = survivors.length === 1 || survivors.every(({ position }) => position > 0);
+  const positions = survivors.map(
+    ({ unit, epoch, position }) => `${unit} has epoch ${epoch}, position ${position || "unknown"}`,
+  );
+  return `${loss}; ${positions.join("; ")}; to continue, and possibly lose writes, run: ${acceptHint(isRanked ? survivors[0].unit : "INSTANCE")}`;
+}
 
 /** The final log of an instance in this election; undefined until it is sealed, or if its data are not the set's. */
 export function sealedLog(now: SetSituation, set: ReplicaSetRecord, unit: string): SealedLog | undefined {

@@ -37,6 +37,11 @@ function* findingsOf(unit: string, instances: readonly UnitView[]): Generator<Pr
   }
 }
 
+const remedyFor = (instances: readonly UnitView[]): string =>
+  instances.some(({ desired, machine }) => desired === "launched" && machine === null)
+    ? "; to replace a lost machine, remove it, list a new one in cluster.toml, and run: flotillactl bootstrap cluster.toml"
+    : "";
+
 /** The problems of the replica sets that should be running. */
 export function* replicationProblems(units: readonly UnitView[], isComplete = true): Generator<Problem> {
   for (const [unit, instances] of replicaSetsIn(units)) {
@@ -63,11 +68,14 @@ export function* replicationProblems(units: readonly UnitView[], isComplete = tr
     // A listing of single instances cannot tell.
     else if (!isComplete && instances.length < INSTANCES) continue;
     else if (inSync === 1 && !isCatchingUp)
-      yield problem("writes-blocked", "has no standby, so writes wait", { unit, detail });
+      yield problem("writes-blocked", "has no standby, so writes wait", {
+        unit,
+        detail: `${detail}${remedyFor(instances)}`,
+      });
     else if (inSync < INSTANCES)
       yield problem("replication-degraded", `has ${inSync} of ${INSTANCES} instances in sync`, {
         unit,
-        detail,
+        detail: `${detail}${remedyFor(instances)}`,
       });
   }
 }

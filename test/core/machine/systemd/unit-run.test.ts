@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import type { Signal } from "../../../../src/core/machine/dbus/bus.ts";
 import {
   changedState,
+  createCrashFollower,
   createRunFollower,
   unitOfPath,
 } from "../../../../src/core/machine/systemd/unit-state.ts";
@@ -57,6 +58,21 @@ test("what is under way, or is no service, has not ended", () => {
   assert.is(ended({}, { ActiveState: "activating", SubState: "start" }), undefined);
   const other = signal("Service", { Result: "success" }, "other_2eservice");
   assert.is(ended({}, {}, [other]), undefined);
+});
+
+test("a restart reports the failure before it, unless the run has ended well", () => {
+  const crashOf = (Result: string, SubState: string) => {
+    const follow = createCrashFollower();
+    return [
+      signal("Service", { Result, ExecMainStatus: 9 }),
+      signal("Unit", { ActiveState: "activating", SubState }),
+    ]
+      .map((one) => follow(one, changedState(one, "save.service", "loaded")))
+      .at(-1);
+  };
+  assert.equal(crashOf("signal", "auto-restart"), { result: "signal", status: 9 });
+  assert.is(crashOf("success", "auto-restart"), undefined);
+  assert.is(crashOf("signal", "auto-restart-queued"), undefined);
 });
 
 test.run();

@@ -56,4 +56,24 @@ test("the target of a switchover comes first, but never with a shorter log", () 
   assert.is(successor({ target, reports: { [target]: { position: 99 } } }), unitOf(2));
 });
 
+test("after a restore without one machine, the survivor with the longest log is proposed but not promoted", () => {
+  const cluster = testCluster("m2", "m3");
+  const text = "[Service]\nExecStart=/bin/db\n[X-Flotilla]\nPrimaryHook=/bin/hook\nData=/srv/db\n";
+  cluster.submit(Object.fromEntries(numbers.map((number) => [unitOf(number), text])), "launched");
+  const seats = Object.fromEntries(numbers.map((number) => [unitOf(number), { machine: `m${number}` }]));
+  const decide = (third) => {
+    const reports = { [unitOf(2)]: { position: 100 }, [unitOf(3)]: third };
+    const lastCall = (unit) =>
+      reports[unit] && { report: { role: "detached", data: "data", epoch: 1, ...reports[unit] } };
+    const [view, set] = [createView(cluster.state, parseUnit), { phase: "new", data: "data", seats }];
+    const { task, note } = decideReplicaSet({ view, machines: new Map(), template, set, lastCall });
+    assert.is(task, undefined);
+    return note;
+  };
+  assert.match(decide({ position: 101 }), "switchover db@3.service --accept-data-loss");
+  assert.match(decide({ position: 0 }), /position unknown.*switchover INSTANCE/);
+  for (const unknown of [undefined, { role: "starting", position: 0 }])
+    assert.not.match(decide(unknown), "switchover");
+});
+
 test.run();

@@ -189,8 +189,8 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
     "contents",
     edit("who is well again counts as such", /is well, and counts as unhealthy/, [
       "features/health/decisions/health.ts",
-      ' || (health === "healthy" && hasFailedChecks(failure))',
-      "",
+      '(health === "healthy" && hasFailedChecks(failure))',
+      "false",
     ]),
   ),
   "trial-kept": ofScene(

@@ -70,6 +70,19 @@ export const newLeaderScripts = {
     longLease,
   ),
 
+  "unobserved-start": scripted(
+    [backend],
+    async (tools) => {
+      const { leader, requests } = await electWithout(tools, [await tools.serving(backend)]);
+      const generation = () => leader.view.state.placements.get(backend.name)?.generation;
+      const before = generation();
+      void tools.wait(3_000).then(tools.world.cuts.heal);
+      await requests.desire([backend.name], "launched", "start");
+      if (generation() !== before) tools.world.judge.object("unobserved: a running unit is started again");
+    },
+    longLease,
+  ),
+
   /** The leader changes during the first step, and the machine of the last step is late. */
   "unobserved-rollout": scripted(
     [agent(1)],

@@ -1,0 +1,210 @@
+// `bootstrap --rescue` continues a cluster that has lost its quorum for good. It restores the surviving members' state into a
+// cluster with a new ID and the same CA, so the lease rules for a restore apply (lease.md, rule 9).
+
+import { hostname, userInfo } from "node:os";
+import { z } from "zod";
+import type { Client } from "../api/client/client.ts";
+import { type Backup, decodeBackup, encodeBackup } from "../core/cluster/snapshot-file.ts";
+import type { MachineRecord } from "../core/cluster/state.ts";
+import { runScript } from "../core/machine/script.ts";
+import { describeError, FlotillaError } from "../util/error.ts";
+import { shellScript } from "../util/shell-script.ts";
+import { clientOf, ensureCredentials } from "./authority.ts";
+import { dataDirectory, releases } from "./member-files.ts";
+import { sshKeysOf } from "./plan.ts";
+import { type Run, waitFor } from "./run.ts";
+import { controlService, runStep } from "./run-steps.ts";
+import type { Site } from "./survey.ts";
+
+/** In the state directory, from the operator's consent to the end of the rescue. Any run of bootstrap continues from it. */
+const RECORD = "rescue.json";
+const recordSchema = z.object({ snapshot: z.string(), lost: z.array(z.string()) });
+
+function readRecord({ state }: Run): z.infer<typeof recordSchema> | undefined {
+  const text = state.read(RECORD);
+  return text === undefined ? undefined : recordSchema.parse(JSON.parse(text));
+}
+
+export const isRescue = (run: Run): boolean => run.isRescuing || run.state.read(RECORD) !== undefined;
+
+/** Retires the old cluster's members. Returns the state for the new cluster, unless that is founded already or the run is dry. */
+export async function beginRescue(run: Run, sites: readonly Site[]): Promise<Backup | undefined> {
+  const { state, report, file } = run;
+  const absent = file.machines.filter((machine) => !sites.some((site) => site.machine === machine));
+  if (absent.length > 0)
+    throw refused(
+      `${listNames(absent)} could not be inspected`,
+      "delete the lost machines from cluster.toml; all others must be reachable",
+    );
+  if (readRecord(run)) report.changed("cluster", "continue the interrupted rescue");
+  else await recordRescue(run, sites);
+  const record = readRecord(run);
+  if (!record || run.isDry) return undefined;
+  const backup = decodeBackup(record.snapshot, RECORD);
+  const former = backup.state.cluster;
+  if (state.cluster === former) state.renewClusterId();
+  for (const { connection, machine, survey } of sites) {
+    if (survey.identity?.cluster !== former) continue;
+    const aside = `${dataDirectory}.rescued-${former.slice(0, 8)}`;
+    await controlService(connection, "stop");
+    await runStep(
+      connection,
+      shellScript("bootstrap/scripts/set-data-aside.sh", { DATA_DIRECTORY: dataDirectory }),
+      [aside],
+    );
+    report.changed(machine.name, `move the old cluster's log to ${aside}`);
+  }
+  return membersWithData(run, sites).length > 0 ? undefined : backup;
+}
+
+const membersWithData = ({ state }: Run, sites: readonly Site[]): Site[] =>
+  sites.filter(({ survey }) => survey.identity?.cluster === state.cluster && survey.logBytes > 0);
+
+/** Checks that a rescue is needed and safe. Nothing is changed before the operator has agreed. */
+async function recordRescue(run: Run, sites: readonly Site[]): Promise<void> {
+  const survivors = membersWithData(run, sites);
+  const [first] = survivors;
+  if (!first)
+    throw refused(
+      "no listed machine has the log of this cluster",
+      "check cluster.toml and --state-dir; if all members are lost, see docs/guides/disaster-recovery.md",
+    );
+  await expectNoLeader(run, survivors);
+  const { machines } = (await readNewestState(survivors)).state;
+  const lost = [...machines.values()].filter(({ id }) => !sites.some(({ facts }) => facts.machineId === id));
+  await expectSilence(first, lost);
+  const plan = `rescue the cluster from ${listNames(survivors.map(({ machine }) => machine))}; lost for good: ${listNames(lost) || "no machine"}`;
+  if (!run.isDry) {
+    if (lost.length > 0)
+      run.report.warn("cluster", {
+        message: `${listNames(lost)} must stay powered off until reinstalled; otherwise exclusive units may run twice`,
+      });
+    if (!(await run.confirm(`R${plan.slice(1)}`)))
+      throw new FlotillaError("not-confirmed", "nothing was changed", {
+        hint: "confirm at the prompt, or use --yes",
+      });
+    // The quorum may have returned during the prompt.
+    await expectNoLeader(run, survivors);
+    for (const { connection } of survivors) await controlService(connection, "stop");
+    const backup = revokeLostKeys(
+      await readNewestState(survivors),
+      sites.flatMap(({ survey }) => sshKeysOf(survey)),
+    );
+    run.state.write(
+      RECORD,
+      JSON.stringify({ snapshot: encodeBackup(backup), lost: lost.map(({ id }) => id) }),
+    );
+  }
+  run.report.changed("cluster", plan);
+}
+
+async function expectNoLeader(run: Run, survivors: readonly Site[]): Promise<void> {
+  const credentials = await ensureCredentials(
+    run.state,
+    run.file,
+    { rotated: new Set(), blank: new Set() },
+    new Date(),
+  );
+  for (const { machine } of survivors.filter(({ survey }) => survey.isActive)) {
+    const { leader } = await clientOf(run, credentials, machine)
+      .call("GET /v1/version")
+      .catch((error) => {
+        run.signal.throwIfAborted();
+        throw refused(
+          `member ${machine.name} does not answer: ${describeError(error)}`,
+          `if the quorum is certainly lost, run \`systemctl stop flotillad\` on ${machine.name}`,
+        );
+      });
+    if (leader !== undefined)
+      throw refused(`it has a quorum, and ${leader} is its leader`, "run bootstrap without --rescue");
+  }
+}
+
+/** The state of the member whose log Raft would prefer. */
+async function readNewestState(survivors: readonly Site[]): Promise<Backup> {
+  const read = async ({ connection, survey, machine }: Site): Promise<Backup> => {
+    const { stdout } = await runScript(connection, {
+      shell: "sh",
+      text: shellScript("bootstrap/scripts/rescue.sh", { DATA_DIRECTORY: dataDirectory, RELEASES: releases }),
+      args: [survey.node ?? "node"],
+      limitMs: 300_000,
+      outputBytesMax: 2 ** 28,
+      failure: { code: "step-failed", message: (stderr) => `cannot read the member's log: ${stderr}` },
+    });
+    return decodeBackup(stdout, machine.name);
+  };
+  return (await Promise.all(survivors.map(read))).reduce((a, b) =>
+    (b.term - a.term || b.index - a.index) > 0 ? b : a,
+  );
+}
+
+/** The new leader checks this too, but only after the old cluster has been given up. */
+async function expectSilence({ connection }: Site, lost: readonly MachineRecord[]): Promise<void> {
+  const targetOf = ({ address, port }: MachineRecord): string => `tcp/${address}/${port}`;
+  const { stdout } = await runScript(connection, {
+    shell: "bash",
+    text: shellScript("bootstrap/scripts/connect.sh", { LIMIT_S: 3 }),
+    args: lost.map(targetOf),
+    failure: { code: "step-failed" },
+  });
+  const answered = stdout.split("\n").filter((line) => / (open|Connection refused)$/.test(line));
+  const alive = lost.filter((machine) => answered.some((line) => line.startsWith(`${targetOf(machine)} `)));
+  if (alive.length > 0)
+    throw refused(
+      `${listNames(alive)} would count as lost, but a host answers at ${alive.map(({ address }) => address).join(", ")}`,
+      "list a surviving machine in cluster.toml; if a replacement has the address, power it off and add it after the rescue",
+    );
+}
+
+/** The CA stays valid, so the keys on the lost disks must not. The survivors announce theirs again, under new IDs. */
+function revokeLostKeys(backup: Backup, survivingSshKeys: readonly string[]): Backup {
+  const { memberKeys, revokedKeys } = backup.state;
+  const lost = [...memberKeys].filter(
+    ([, keys]) => !keys.some(({ sshKey }) => survivingSshKeys.includes(sshKey ?? "")),
+  );
+  return {
+    ...backup,
+    state: { ...backup.state, memberKeys: new Map(), revokedKeys: new Map([...revokedKeys, ...lost]) },
+  };
+}
+
+/** Adopts the surviving machines, and removes the lost ones. Does nothing unless a rescue is under way. */
+export async function completeRescue(run: Run, client: Client): Promise<void> {
+  const { lost } = readRecord(run) ?? {};
+  if (!lost) return;
+  const operator = `${process.env["SUDO_USER"] ?? userInfo().username}@${hostname()}`;
+  for (const { id, name, address, bootId, status } of (await client.machines()).machines) {
+    const path = { id };
+    if (lost.includes(id)) {
+      if (status === "waiting")
+        await client.call("POST /v1/machines/:id/confirm-dead", { path, body: { bootId, operator } });
+      if (status !== "removing") await client.call("DELETE /v1/machines/:id", { path });
+      run.report.changed("cluster", `remove the lost machine ${name ?? address}, and revoke its keys`);
+    } else if (status === "waiting") {
+      await client.call("POST /v1/machines/:id/adopt", { path, body: {} });
+      run.report.changed(name ?? address, "adopt the machine");
+    }
+  }
+  run.progress("waiting for the adoption of the surviving machines");
+  const limit = {
+    ms: 120_000,
+    message: "the rescue is incomplete",
+    hint: "check `flotillactl list-machines`, then run bootstrap again",
+  };
+  await waitFor(run, limit, async () => {
+    const { machines } = await client.machines();
+    return machines.every(({ id, status }) => status !== "waiting" && !lost.includes(id)) || undefined;
+  });
+  run.state.remove(RECORD);
+  run.report.warn("cluster", {
+    message: "services whose newest data may be lost wait for your consent",
+    hint: "run `flotillactl cluster status` to see the command for each",
+  });
+}
+
+const listNames = (
+  machines: readonly { readonly name?: string | undefined; readonly address: string }[],
+): string => machines.map(({ name, address }) => name ?? address).join(", ");
+
+const refused = (why: string, hint: string): FlotillaError =>
+  new FlotillaError("rescue-refused", `cannot rescue the cluster: ${why}`, { hint });
