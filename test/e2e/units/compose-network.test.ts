@@ -7,6 +7,7 @@ import { bootstrapCluster, openCluster } from "../../tools/rig/cluster.ts";
 import { openPodmanRig, useOwnPodmanStorage } from "../../tools/rig/podman.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import { rigAvailable } from "../../tools/rig/rig.ts";
+import { commandsOn } from "../fixtures/commands.ts";
 import { runInProject } from "../fixtures/compose.ts";
 
 // Two projects with data share a network. One publishes a port; the other has only a route.
@@ -16,7 +17,8 @@ const packages = ["busybox-static", "caddy", "ufw", "firewalld"];
 const rig = await openPodmanRig({ name: "test-compose-net", machines: 3, packages });
 useOwnPodmanStorage(rig);
 await bootstrapCluster(rig, undefined, {}, "[lease]\nttl_ms = 10000\n\n");
-const { expect, ctl, home, unit } = openCluster(rig, 240_000);
+const cluster = openCluster(rig, 240_000);
+const { expect, ctl, home, unit } = cluster;
 const directory = rig.storage.directory;
 
 const composeFile = (service: string, rest = ""): string => `
@@ -31,7 +33,10 @@ services:
     ${service}
 ${rest}`;
 const projects = {
-  front: composeFile('ports: ["8080:80"]'),
+  front: composeFile(
+    'ports: ["8080:80"]\n    networks: [default, back, inner]',
+    "networks: { back: , inner: { internal: true } }",
+  ),
   second: composeFile(
     'networks: [front_default]\n    x-flotilla: { routes: ["http://second.test"], port: 80 }',
     "networks: { front_default: { external: true } }",
@@ -58,28 +63,27 @@ const containers = (): Promise<string> => onHome("podman ps -aq | sort");
 
 let lost: unknown;
 
+const served = "front,second,second,front";
+
+/** The published port, the route through two proxies, and one project as the other sees it. */
+async function pages(): Promise<string> {
+  const own = await home("front.service");
+  const other = rig.machines.find((one) => one !== own && one !== lost)!;
+  const request = "busybox timeout 3 busybox wget -qO- front-app-1.front_default";
+  const texts = await Promise.all([
+    page(own.address, 8080),
+    page(own.address, 80),
+    page(other.address, 80),
+    runInProject(home, "second", "app", request).catch(String),
+  ]);
+  return texts.map((text) => text.trim()).join();
+}
+
 async function expectServed(limitMs = 40_000): Promise<void> {
-  let seen: string[] = [];
-  const look = async (): Promise<boolean> => {
-    const own = await home("front.service");
-    const other = rig.machines.find((one) => one !== own && one !== lost)!;
-    seen = await Promise.all([
-      page(own.address, 8080),
-      page(own.address, 80),
-      page(other.address, 80),
-      runInProject(
-        home,
-        "second",
-        "app",
-        "busybox timeout 3 busybox wget -qO- front-app-1.front_default",
-      ).catch(String),
-    ]);
-    return seen.map((text) => text.trim()).join() === "front,second,second,front";
-  };
   try {
-    await waitUntil(limitMs, "both projects answer", () => look().catch(() => false));
+    await waitUntil(limitMs, "both projects answer", async () => (await pages().catch(String)) === served);
   } catch (error) {
-    console.log(seen, (await ctl(["cluster", "status"])).stdout);
+    console.log(await pages().catch(String), (await ctl(["cluster", "status"])).stdout);
     console.log(
       await onHome(
         "journalctl -n 30 -u flotilla-firewall; nft list table ip flotilla; iptables -S | grep FLOT || :",
@@ -105,6 +109,7 @@ test("projects that share a network run together, and find each other by Compose
     await runInProject(home, name, "app", `echo ${name} >/site/index.html`);
   }
   await expectServed();
+  assert.not.match(await onHome("journalctl -u flotilla-firewall"), "restoring");
   for (const name of Object.keys(projects)) await expect("diff", `${directory}/${name}`);
 });
 
@@ -113,6 +118,7 @@ test("the port of a route is closed to hosts outside the cluster", async () => {
   assert.match(await page((await home("front.service")).address, port), "ECONNREFUSED");
 });
 
+const signal = (name: string): string => `systemctl kill --kill-whom=main -s ${name} flotilla-firewall`;
 const clusterPorts = ["22", "80", "7400", "7401"];
 for (const [name, steps] of Object.entries({
   nftables: ["systemctl restart nftables", "systemctl stop nftables"],
@@ -126,8 +132,12 @@ for (const [name, steps] of Object.entries({
   test(`ports, routes and names survive ${name} without a restart`, async () => {
     const before = await containers();
     for (const step of steps) {
-      await onHome(step);
+      // Each step but the last must do damage, or the test would prove nothing.
+      await onHome(`${signal("STOP")}; ${step}`);
+      const damaged = await pages();
+      await onHome(signal("CONT"));
       await expectServed();
+      if (step !== steps.at(-1)) assert.is.not(damaged, served, step);
     }
     assert.is(await containers(), before);
   });
@@ -150,7 +160,15 @@ test("a port that the administrator has blocked is reported, and nothing restart
 test("containers start after a prune, although another network has taken their subnet", async () => {
   await expect("stop", "front-app", "second-app");
   assert.match(await onHome("podman system prune -f; podman network create other"), "front_default");
+  const { stdout, stderr } = await commandsOn(cluster).call([
+    "run",
+    "second-app",
+    "busybox",
+    "cat",
+    "/site/index.html",
+  ]);
   await expect("start", "front-app", "second-app");
+  assert.match(stdout, "second", stderr);
   await expectServed();
 });
 
@@ -158,6 +176,14 @@ test("the projects move together, with their data", async () => {
   const before = await home("front.service");
   await expect("move", "second");
   assert.is.not((await home("front.service")).name, before.name);
+  await expectServed();
+});
+
+test("a drain keeps the projects together", async () => {
+  const { name } = await home("front.service");
+  await expect("machine", "drain", name);
+  await expect("machine", "undrain", name);
+  assert.is.not((await home("front.service")).name, name);
   await expectServed();
 });
 

@@ -72,7 +72,8 @@ read_service() {
       '[Unit]Assert'*=@RUN@/*) asserts+=("$line") ;;
       '[Unit]Requisite=flotilla-lease'*) lease=${line#*=} ;;
       # These load a pinned image, and provide the volumes and files of a Compose service.
-      '[Service]ExecStartPre='*'/podman.sh load' | '[Service]ExecStartPre='*'.prepare.sh '*) expand && steps+=("$(quiet_step "${line#*=}")") ;;
+      '[Service]ExecStartPre='*'/podman.sh load' | '[Service]ExecStartPre='*'.prepare.sh '* | '[Service]ExecStartPre='*'/flotilla-pruned.sh '*)
+        expand && steps+=("$(quiet_step "${line#*=}")") ;;
       '[Service]'?*)
         expand
         if [ "$key" = ExecStart ]; then read -r start <<<"${line#*=}"; elif inherits "$key"; then settings+=("$line"); fi

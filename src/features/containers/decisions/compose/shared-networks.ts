@@ -36,7 +36,8 @@ export function networkNameOf(project: Project, key: string): string {
     const name = given ?? key;
     return peers.find((peer) => namesOf(peer).includes(name))?.network ?? name;
   }
-  const hasEarlierName = (present ?? stem) === stem && peers.some((peer) => peer.network === stem);
+  // After a change of the name, the former network would still hold its subnet.
+  const hasEarlierName = present ? present === stem : peers.some((peer) => peer.network === stem);
   return given ?? (isEarlier || hasEarlierName ? stem : `${project.name}_${key}`);
 }
 

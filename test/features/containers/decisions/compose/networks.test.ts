@@ -58,7 +58,7 @@ test("a project that cannot run with the others stays apart, with the remedy", (
   }
 });
 
-test("a network of release 0.6.0 keeps its name, also when it is rendered again while another project uses it", () => {
+test("a network of release 0.6.0 keeps its name, also when it is rendered again", () => {
   const { apply, deployed } = createCluster();
   apply("front", "m1", web());
   deployed.set("front-default-network.service", "NetworkName=front-default\n");
