@@ -14,7 +14,7 @@ skipFileIf(rigAvailable());
 const { rig, release, old, current, clusterFile, cluster } = await openFormerRelease(
   import.meta.url,
   [],
-  () => openPodmanRig({ name: "test-upgrade-compose", machines: 3, packages: ["busybox-static"] }),
+  () => openPodmanRig({ name: "test-upgrade-compose", machines: 3, packages: ["busybox-static", "ufw"] }),
 );
 useOwnPodmanStorage(rig);
 const project = `${rig.storage.directory}/shop`;
@@ -33,11 +33,18 @@ networks: { default: { ipam: { config: [{ subnet: 10.90.0.0/24 }] } } }
 const onHome = async (script: string): Promise<string> =>
   (await cluster.home("shop.service")).exec("sh", "-ec", script);
 
-async function expectServed(): Promise<void> {
+async function page(): Promise<string> {
   const { address } = await cluster.home("shop.service");
-  const page = async () =>
-    (await fetch(`http://${address}:8080`, { signal: AbortSignal.timeout(2_000) })).text();
-  await waitUntil(40_000, "the port answers", async () => (await page().catch(String)) === "shop\n");
+  return fetch(`http://${address}:8080`, { signal: AbortSignal.timeout(2_000) }).then(
+    (one) => one.text(),
+    String,
+  );
+}
+const expectServed = () => waitUntil(40_000, "the port answers", async () => (await page()) === "shop\n");
+
+async function expectRunning(container: string): Promise<void> {
+  const journal = await onHome("journalctl -n 80 -u 'shop*' -u 'flotilla-[fg]*' | cut -c-200");
+  assert.is(await onHome("podman ps -aq"), container, journal + (await cluster.expect("events")));
 }
 
 test("the upgrade restores the rules of a running container, and neither it nor apply restarts that", async () => {
@@ -55,11 +62,21 @@ test("the upgrade restores the rules of a running container, and neither it nor 
   const container = await onHome("systemctl restart nftables; podman ps -aq");
   await current("bootstrap", clusterFile);
   await expectServed();
-  assert.is(await onHome("podman ps -aq"), container, "the upgrade has restarted it");
+  await expectRunning(container);
   const diff = await cluster.ctl(["diff", project]);
   assert.is(diff.code, 0, diff.stdout + diff.stderr);
   await cluster.expect("apply", project);
-  assert.is(await onHome("podman ps -aq"), container);
+  await expectRunning(container);
+});
+
+test("ufw keeps the port closed until a rule allows it", async () => {
+  await onHome("ufw allow 22,7400,7401/tcp; ufw --force enable");
+  await waitUntil(30_000, "the repair", async () =>
+    (await onHome("iptables -S")).includes("-j FLOTILLA-INPUT"),
+  );
+  assert.match(await page(), "TimeoutError");
+  await onHome(`ufw allow from ${rig.hostAddress} to any port 8080`);
+  await expectServed();
 });
 
 test("it starts after a prune", async () => {

@@ -5,7 +5,7 @@ import { leading } from "../../core/leader/leading.ts";
 
 const name = "shop-web.service";
 const container = `[Unit]
-Description=Service web of Compose project shop
+X-ComposeProject=shop
 [X-Container]
 PublishPort=8080:80
 PublishPort=[::]:5000-5010:5000-5010/udp

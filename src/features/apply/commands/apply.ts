@@ -17,7 +17,7 @@ import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
 import { tellFindings } from "../../replica-sets/commands/replica-set.ts";
 import { snapshotBeforeRelease } from "../../rollouts/commands/release-snapshot.ts";
 import { isDifferent } from "./describe.ts";
-import { describeEndpoints } from "./endpoints.ts";
+import { describeEndpoints, tellPublicPorts } from "./endpoints.ts";
 import { execute } from "./execute.ts";
 import type { Plan } from "./plan.ts";
 import { driftOf, repair } from "./repair.ts";
@@ -87,6 +87,7 @@ async function applySurvey(
     units.map((local) => ({ name: local.unit.name, known: known.get(local.unit.name), local })),
   ).catch(rethrowFor(units));
   const released = plan.changes.filter(({ contents }) => contents === "new" || contents === "changed");
+  tellPublicPorts(released.map(({ local }) => local.unit));
   await snapshotBeforeRelease(
     session,
     released.map(({ local }) => local.unit),

@@ -1,7 +1,20 @@
 import type { Client } from "../../../api/client/client.ts";
 import { isLaunched } from "../../../api/contract/health.ts";
+import { tell } from "../../../cli/output/terminal.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
+import { firewallSettings } from "../../containers/decisions/published-ports.ts";
 import { projectsAmong } from "../../containers/options/compose.ts";
+
+/** Tells which ports these new or changed units open. */
+export function tellPublicPorts(units: readonly Unit[]): void {
+  const ports = firewallSettings(units, []).publicPorts.map(({ first, last }) =>
+    first === last ? first : `${first}-${last}`,
+  );
+  if (ports.length === 0) return;
+  tell(
+    `Note: as with Docker, published ports pass ufw and firewalld (${[...new Set(ports)].join(", ")}); bind private ones to 127.0.0.1`,
+  );
+}
 
 /** One line for each service of a Compose project that has routes or published ports. */
 export async function describeEndpoints(client: Client, all: readonly Unit[]): Promise<string[]> {

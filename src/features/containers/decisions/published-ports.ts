@@ -2,6 +2,7 @@
 
 import { contextOf, valuesOf } from "../../../core/unit/parse-context.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
+import { withoutMembership } from "../options/compose.ts";
 
 export interface PortRange {
   /** Undefined: all addresses of the machine. */
@@ -37,6 +38,8 @@ export const privatePortOf = ({ compose, flotilla }: Unit): number | undefined =
 
 export interface FirewallSettings {
   readonly publicPorts: readonly PortRange[];
+  /** Those of units from release 0.6.0. An upgrade must expose nothing, so ufw's rules for incoming connections apply. */
+  readonly filteredPorts: readonly PortRange[];
   readonly privatePorts: readonly number[];
   /** The addresses that may connect to the private ports. */
   readonly machines: readonly string[];
@@ -45,8 +48,17 @@ export interface FirewallSettings {
 /** The settings for a machine that has these containers. */
 export function firewallSettings(units: readonly Unit[], machines: readonly string[]): FirewallSettings {
   const privatePorts = units.flatMap((unit) => privatePortOf(unit) ?? []);
-  const publicPorts = units.flatMap(rangesOf).filter((range) => !isLoopback(range));
-  return { publicPorts, privatePorts, machines: privatePorts.length > 0 ? machines : [] };
+  const portsOf = (isEarlier: boolean): PortRange[] =>
+    units
+      .filter(({ text }) => (withoutMembership(text) === text) === isEarlier)
+      .flatMap(rangesOf)
+      .filter((range) => !isLoopback(range));
+  return {
+    publicPorts: portsOf(false),
+    filteredPorts: portsOf(true),
+    privatePorts,
+    machines: privatePorts.length > 0 ? machines : [],
+  };
 }
 
 export interface Target {
@@ -103,7 +115,7 @@ export function judgeProbes(probes: readonly PortProbe[]): PortWarning | undefin
       message:
         `${peers.map(({ name }) => name).join(" and ")} cannot connect to port ${list(blocked)}: ${peers[0]?.error}; ` +
         "allow it in the provider's firewall and in the machine's forward chain " +
-        "(ufw: ufw route allow to any port CONTAINER-PORT; nftables: ct status dnat accept), or bind it to 127.0.0.1",
+        "(ufw: ufw allow PORT, or ufw route allow CONTAINER-PORT if it has route rules; nftables: ct status dnat accept), or bind it to 127.0.0.1",
       afterMs: REPAIR_MS,
     };
   if (probes.length === 0 || probes.some(({ localError }) => !localError)) return undefined;

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # flotilla-firewall.service: keeps the packet filter rules of the cluster's containers in place, also without a leader.
-# The leader writes three lines to ./settings: the public ports, the private ports, and the addresses of the machines.
+# The leader writes four lines to ./settings: the public, the filtered and the private ports, and the addresses of the machines.
 # It reads ./errors, which has the error output of the last repair if that failed.
 set -uo pipefail
 export LC_ALL=C PATH="$PATH:/usr/sbin:/sbin"
@@ -77,9 +77,36 @@ restore_firewalld_sources() {
   done
 }
 
-# chain_rules PROTOCOL:PORT[:LAST]...
+# filtered_rules PROTOCOL:FIRST:LAST <RULES applies ufw's rules for incoming connections to a forwarded port. A rule with an unknown
+# condition can only deny.
+filtered_rules() {
+  awk -v range="$1" 'BEGIN { split(range, own, ":") }
+    $2 !~ /-user-input$/ || $1 != "-A" { next }
+    {
+      protocol = own[1]; ports = "1:65535"; source = destination = target = ""; is_known = 1
+      for (i = 3; i < NF; i += 2)
+        if ($i == "-p") protocol = $(i + 1)
+        else if ($i ~ /^--dports?$/) ports = $(i + 1)
+        else if ($i ~ /^-[si]$/) source = source " " $i " " $(i + 1)
+        else if ($i == "-d") destination = " --ctorigdst " $(i + 1)
+        else if ($i !~ /^(-m|-j|--comment)$/) is_known = 0
+      if (/ -j (DROP|REJECT)/) target = "RETURN"
+      else if (is_known && $NF ~ /^ACCEPT$|-limit-accept$/) target = "ACCEPT"
+      if (target == "" || protocol != own[1]) next
+      for (count = split(ports, items, ","); count > 0; count--) {
+        ends = split(items[count], item, ":")
+        first = item[1] > own[2] ? item[1] : own[2]
+        last = item[ends] < own[3] ? item[ends] : own[3]
+        if (first > last) continue
+        print "-A FLOTILLA-FORWARD" source, "-p", protocol, "-m conntrack --ctstate DNAT" destination, "--ctorigdstport", first ":" last, "-j", target
+      }
+    }'
+}
+
+# chain_rules UFW-RULES PROTOCOL:PORT[:LAST]...
 chain_rules() {
-  local bridge port
+  local bridge port incoming=$1
+  shift
   printf '%s\n' '*filter' ':FLOTILLA-INPUT -' ':FLOTILLA-FORWARD -'
   for bridge in podman+ $(awk '$2 !~ /^podman/ { print $2 }' <<<"$networks"); do
     printf '%s --dport 53 -j ACCEPT\n' "-A FLOTILLA-INPUT -i $bridge -p "{udp,tcp}
@@ -89,13 +116,14 @@ chain_rules() {
       echo "-A FLOTILLA-FORWARD -o $bridge -p ${port%%:*} -m conntrack --ctstate DNAT --ctorigdstport ${port#*:} -j ACCEPT"
     done
   done
+  for port in "${filtered[@]}"; do filtered_rules "$port" <<<"$incoming"; done
   echo COMMIT
 }
 
 # allow_forwarding iptables|ip6tables ufw|ufw6. ufw and Docker drop forwarded packets by default, which Podman's own table cannot
 # override. These rules come last, so those of the administrator take precedence.
 allow_forwarding() {
-  local rules jump jumps ports=("${private[@]/#/tcp:}")
+  local incoming='' rules jump jumps ports=("${private[@]/#/tcp:}")
   # Neither is in use if the program is missing, or the kernel lacks the protocol.
   rules=$("$1" -w -S 2>/dev/null) || return 0
   case $rules in
@@ -104,8 +132,8 @@ allow_forwarding() {
     *) return 0 ;;
   esac
   # An administrator who allows single routes relies on the default to deny the others.
-  grep -q -- "^-A $2-user-forward .*\(ACCEPT\|limit-accept\)" <<<"$rules" || ports+=("${public[@]}")
-  chain_rules "${ports[@]}" | "$1-restore" -w --noflush || return
+  grep -q -- "^-A $2-user-forward .*\(ACCEPT\|limit-accept\)" <<<"$rules" || incoming=$rules ports+=("${public[@]}")
+  chain_rules "$incoming" "${ports[@]}" | "$1-restore" -w --noflush || return
   for jump in "${jumps[@]}"; do
     # shellcheck disable=SC2086 # three words
     [[ $rules == *"-A $jump"* ]] || "$1" -w -A $jump || return
@@ -143,7 +171,7 @@ END
 
 repair() {
   local status=0
-  { read -ra public && read -ra private && read -ra machines; } <"$directory/settings"
+  { read -ra public && read -ra filtered && read -ra private && read -ra machines; } <"$directory/settings"
   containers=$(list_containers) && networks=$(list_networks) || return
   allow_forwarding iptables ufw || status=1
   allow_forwarding ip6tables ufw6 || status=1

@@ -7,13 +7,15 @@ import type { FirewallSettings } from "../decisions/published-ports.ts";
 /** Starts or updates flotilla-firewall.service. Returns why its last repair failed, if it did. */
 export async function maintainFirewall(
   connection: Connection,
-  { publicPorts, privatePorts, machines }: FirewallSettings,
+  { publicPorts, filteredPorts, privatePorts, machines }: FirewallSettings,
 ): Promise<string | undefined> {
-  const ranges = publicPorts.map(({ protocol, first, last }) => `${protocol}:${first}:${last}`);
+  const ranges = [publicPorts, filteredPorts].map((ports) =>
+    ports.map(({ protocol, first, last }) => `${protocol}:${first}:${last}`),
+  );
   const { stdout } = await runScript(connection, {
     shell: "sh",
     text: shellScript("features/containers/scripts/firewall-start.sh"),
-    args: [[ranges, privatePorts, machines].map((words) => words.join(" ")).join("\n")],
+    args: [[...ranges, privatePorts, machines].map((words) => words.join(" ")).join("\n")],
     stdin: shellScript("features/containers/scripts/firewall.sh", { FILES: filesDirectory }),
     limitMs: 30_000,
     failure: { code: "port-check-failed" },
