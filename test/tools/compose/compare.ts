@@ -34,9 +34,12 @@ export function isDeliberate(
   const warns = (key: string, part: string): boolean => says(`services.${service}${key}`, part);
   if (subject === "image") return ours === "built";
   if (["command", "entrypoint"].includes(subject) && Array.isArray(theirs))
-    return isDeepStrictEqual(
-      ours,
-      theirs.filter((word) => word !== "\n"),
+    // Compose keeps the line break of a continued line.
+    return [theirs, theirs.map((word) => word.replaceAll(" \n", " "))].some((words) =>
+      isDeepStrictEqual(
+        ours,
+        words.filter((word) => word !== "\n"),
+      ),
     );
   if (subject === "networks") return warns(" ", "share no network");
   if (subject === "ports") return warns(".ports", "any free port") || warns(".ports", "network_mode: host");
@@ -71,7 +74,14 @@ export function compare(conversion: Conversion, reference: Reference): Compariso
     const given = reference[service];
     if (!given || !rendered.includes(service))
       return [{ service, subject: "exists", ours: !given, theirs: !!given }];
-    const [ours, theirs] = [renderedModel(conversion, service), referenceModel(given)];
+    const inherited = (given.volumes_from ?? []).flatMap((from) => {
+      const [other = "", mode] = from.split(":");
+      return (reference[other]?.volumes ?? []).map((one) =>
+        mode === "ro" ? { ...one, read_only: true } : one,
+      );
+    });
+    const ours = renderedModel(conversion, service);
+    const theirs = referenceModel({ ...given, volumes: [...inherited, ...(given.volumes ?? [])] });
     // Docker chooses its default when it creates the container.
     if (given.hostname === undefined) delete ours["hostname"];
     return Object.keys({ ...ours, ...theirs }).map((subject) => ({

@@ -1,5 +1,5 @@
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { convertIn, listArchives } from "../../../src/features/containers/commands/compose-files.ts";
@@ -73,7 +73,7 @@ const counts = { ok: 0, refused: 0, invalid: 0, FAILED: 0, values: 0 };
 for (const name of readdirSync(directory).sort()) {
   const file = composeFileNames.find((one) => existsSync(join(directory, name, one)));
   if (file === undefined) continue;
-  const { verdict, lines, values = 0 } = judge(join(directory, name), file);
+  const { verdict, lines, values = 0 } = judge(realpathSync(join(directory, name)), file);
   counts[verdict]++;
   counts.values += values;
   console.log([`${name}: ${verdict}`, ...lines].join("\n  "));

@@ -26,6 +26,7 @@ export interface ReferenceService {
   healthcheck?: { test?: string[]; disable?: boolean };
   networks?: Record<string, unknown>;
   ports?: { host_ip?: string; published?: string; target: number; protocol: string }[];
+  volumes_from?: string[];
   volumes?: { type: string; target: string; read_only?: boolean; tmpfs?: { mode?: number } }[];
   tmpfs?: string[];
   secrets?: Secret[];

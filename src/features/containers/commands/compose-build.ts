@@ -13,7 +13,7 @@ const OUTPUT_MAX = 4_000;
 
 /** Builds an image with Podman, or else with Docker. `scratch` is a temporary directory. @throws FlotillaError `compose-build` */
 export async function buildImage(
-  { image, at, context, otherContexts, dockerfile, inline, options }: Build,
+  { image, at, context, otherContexts, secrets, dockerfile, inline, options }: Build,
   directory: string,
   scratch: string,
   signal: AbortSignal,
@@ -26,6 +26,7 @@ export async function buildImage(
     ...(file ? [`--file=${file}`] : []),
     ...options,
     ...[...otherContexts].map(([name, path]) => `--build-context=${name}=${resolve(directory, path)}`),
+    ...[...secrets].map(([id, path]) => `--secret=id=${id},src=${resolve(directory, path)}`),
     resolve(directory, context),
   ];
   try {

@@ -14,6 +14,8 @@ export interface Build {
   readonly context: string;
   /** The directories among `additional_contexts`, by name. */
   readonly otherContexts: ReadonlyMap<string, string>;
+  /** The files that `RUN --mount=type=secret` can read, by ID. */
+  readonly secrets: ReadonlyMap<string, string>;
   /** Undefined: the engine's default, or `inline`. */
   readonly dockerfile: string | undefined;
   readonly inline: string | undefined;
@@ -108,6 +110,16 @@ function expectPath({ files, findings }: Project, value: Value, path: string): s
   return path;
 }
 
+function buildSecretOf(project: Project, item: Value): [id: string, path: string][] {
+  const isShort = item.node?.kind === "text";
+  const name = (isShort ? item : item.check("service.secrets").get("source")).required(forms.name);
+  if (name === undefined) return [];
+  const file = project.root.get("secrets").get(name).get("file").text(forms.line);
+  if (file === undefined) return item.refuse(`names ${name}, which needs file under secrets`) ?? [];
+  const id = isShort ? name : (item.get("target").text(forms.name) ?? name);
+  return [[id, project.files.locate(expectPath(project, item, file))]];
+}
+
 export function buildOf(project: Project, name: string, service: Value): Build | undefined {
   const { files, lookup } = project;
   const build = service.get("build");
@@ -121,7 +133,10 @@ export function buildOf(project: Project, name: string, service: Value): Build |
     build.warn("is used instead of the image; remove build to pull it, or set pull_policy: build");
   build.check("service.build");
   const given = build.get("context").text(forms.line) ?? ".";
-  if (/^(\w+:\/\/|git@)/.test(given)) return build.get("context").refuse("must be a directory, not a URL");
+  if (/^(\w+:\/\/|git@)/.test(given))
+    return build
+      .get("context")
+      .refuse("must be a directory, not a URL; clone the repository, and name the clone");
   const context = tidy(given);
   const file = build.get("dockerfile").text(forms.line);
   const dockerfile = file && pathFrom(context, file);
@@ -169,6 +184,12 @@ export function buildOf(project: Project, name: string, service: Value): Build |
     at: build.at,
     ...paths,
     otherContexts,
+    secrets: new Map(
+      build
+        .get("secrets")
+        .items()
+        .flatMap((item) => buildSecretOf(project, item)),
+    ),
     inline,
     options,
   };

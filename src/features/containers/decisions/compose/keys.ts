@@ -57,7 +57,7 @@ export const keys = {
   "service.x-flotilla": { supported: words("routes port replicas after") },
   "service.build": {
     supported: words(
-      "context additional_contexts dockerfile dockerfile_inline args target labels network no_cache pull",
+      "context additional_contexts dockerfile dockerfile_inline args target labels network no_cache pull secrets",
     ),
     ignored: {
       ...each("cache_from cache_to", "the build uses the local cache"),
@@ -69,7 +69,6 @@ export const keys = {
       platforms: "the image is built for the service's platform",
       tags: "the image is named after the project and the service",
     },
-    refused: { secrets: "build the image yourself, and name it in image" },
   },
   "service.depends_on": { supported: words("condition required restart") },
   "service.deploy": {

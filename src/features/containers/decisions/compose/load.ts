@@ -252,7 +252,10 @@ function activeServices(all: Value, active: readonly string[]): Map<string, Valu
     if (profiles.length === 0 || active.some((one) => one === "*" || profiles.includes(one))) return true;
     return service.warn("is left out, because COMPOSE_PROFILES names none of its profiles");
   });
-  if (services.length === 0) all.refuse("must have at least one service");
+  if (services.length === 0)
+    all.refuse(
+      `must have at least one service${entries.length > 0 ? " that is active; set COMPOSE_PROFILES in .env" : ""}`,
+    );
   return new Map(services);
 }
 

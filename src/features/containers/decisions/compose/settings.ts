@@ -110,8 +110,8 @@ function deviceOf(item: Value): string {
 }
 
 function writeHosts(unit: UnitWriter, hosts: Value): void {
-  const pairs = hosts.texts([/^[^\s=:]+[=:]\S+$/, "a list of HOST=ADDRESS"]);
-  for (const pair of pairs) unit.option("AddHost", "add-host", pair.replace(/[=:]\[?([^\]]*)\]?$/, ":$1"));
+  const pairs = hosts.texts([/^[^\s=:]+[=:] *\S+$/, "a list of HOST=ADDRESS"]);
+  for (const pair of pairs) unit.option("AddHost", "add-host", pair.replace(/[=:] *\[?([^\]]*)\]?$/, ":$1"));
 }
 
 function writeUlimits(unit: UnitWriter, ulimits: Value): void {

@@ -30,6 +30,7 @@ const options: readonly (readonly [given: string, line: string, warning?: string
     "volumes: [{ type: volume, source: v, target: /v, volume: { subpath: a } }]\nvolumes: { v: }",
     "volumes/v/a:/v",
   ],
+  ['extra_hosts: ["a.test: 192.0.2.1"]', "AddHost=a.test:192.0.2.1"],
   ["cpus: .5", "PodmanArgs=--cpus=.5"],
   ["cpu_quota: 5000", "PodmanArgs=--cpu-quota=5000"],
   ["ports: [9000-9005:90]", "PublishPort=9000:90", "any free port"],
@@ -205,6 +206,15 @@ test("the comparison with Compose finds a difference that has no warning", () =>
       ["exists", false],
     ],
   );
+});
+
+test("the secrets of a build stay on this host", () => {
+  const file = web(
+    "build: { context: app, secrets: [a, { source: a, target: b }] }\nsecrets: { a: { file: key } }",
+  );
+  const { builds, files } = accept(file, { "app/Dockerfile": "", key: "hunter2" });
+  assert.equal(Object.fromEntries(builds[0]!.secrets), { a: "key", b: "key" });
+  assert.not.match(JSON.stringify(files), "hunter2");
 });
 
 test.run();
