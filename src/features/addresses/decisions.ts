@@ -60,7 +60,7 @@ function canSharePort(view: View, unit: string, holder: string, port: NamedPort)
   if (!held || held.some(isWildcard)) return false;
   // A new leader has never seen the units of a lost machine. If this guess is wrong, the start fails, but the holder gets none
   // of the unit's clients.
-  const wanted = bindingOf(view, unit, port) ?? virtualAddressesOf(view, unit);
+  const wanted = bindingOf(view, unit, port) ?? (held.some(isLoopback) ? [] : virtualAddressesOf(view, unit));
   return wanted.length > 0 && !wanted.some((ip) => isWildcard(ip) || held.includes(ip));
 }
 

@@ -34,7 +34,7 @@ test("the Debian package brings all that flotillactl and a member need", async (
   await machine.exec("sh", "-c", "cp /srv/nas/cluster.toml /srv/nas/key /root; chmod 600 /root/key");
   await machine.exec("sh", "-c", "cd /root && flotillactl bootstrap cluster.toml --yes");
   await machine.exec("flotillactl", "start", "/srv/nas/a.service");
-  assert.match(await machine.exec("flotillactl", "list-units"), /a\.service.*active/);
+  assert.match(await machine.exec("flotilla", "list-units"), /a\.service.*active/);
   assert.match(
     await machine.exec("flotillactl", "render", "redis.service"),
     "ExecStart=/usr/bin/redis-server",

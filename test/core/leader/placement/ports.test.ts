@@ -249,4 +249,14 @@ for (const [where, listening] of [
     assert.equal(homes(), [undefined, "m2"]);
   });
 
+test("a unit that has never run does not join one that also listens on loopback", async () => {
+  const { homes } = await withAddresses(
+    ["m1"],
+    2,
+    () => "",
+    (n) => [...own(n), "0100007F"],
+  );
+  assert.equal(homes(), ["m1", undefined]);
+});
+
 test.run();
