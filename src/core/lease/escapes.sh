@@ -57,32 +57,59 @@ is_younger() {                             # PID UNIT: whether the process began
   ((stat[19] >= since))
 }
 
+normalize_mount() {                        # $root and $point of a line of mountinfo, whose last fields are in $rest
+  # The mounts of one NFS file system share a device, and all show the root /.
+  case " $rest" in *" - nfs "* | *" - nfs4 "*) root=/${rest#*:/} root=${root%% *} ;; esac
+  root=${root//\\040/ } root=${root%/}/ point=${point//\\040/ } point=${point%/}/
+}
+
+list_attachments() {                       # PID: prints "ID DEVICE ROOT" for each mount, then the device and directory that it covers
+  local id parent device root point rest own=() parents=() points=()
+  while read -r id parent device root point rest; do
+    normalize_mount
+    own[id]="$device $root" parents[id]=$parent points[id]=$point
+  done <<<"$(<"/proc/$1/mountinfo")"
+  for id in "${!own[@]}"; do
+    parent=${parents[id]}
+    echo "$id ${own[id]} ${own[parent]}${points[id]#"${points[parent]}"}"
+  done
+}
+
+# A bind mount such as /:/host:ro brings along the machine's mounts below it, and these stay writable.
+is_inherited() {                           # PID MOUNT-ID. $attachments caches the table of each container.
+  local id place
+  [ "${attachments[$2]}" ] || while read -r id place; do attachments[id]=$place; done <<<"$(list_attachments "$1")"
+  [[ ${attachments[$2]} && ${host_attachments:=$(list_attachments 1)}$'\n' == *" ${attachments[$2]}"$'\n'* ]]
+}
+
 locate_data() {                            # $devices and $roots: where each of $data is in its file system
-  local i path paths=("${data[@]#* }") resolved device root point longest table
+  local i path paths=("${data[@]#* }") resolved device root point rest longest table
   # The storage may be unreachable, which is a common reason for a fence.
   resolved=$(timeout -s KILL 0.2 realpath -m -- "${paths[@]}") && mapfile -t paths <<<"$resolved"
   table=$(</proc/1/mountinfo)
   for i in "${!paths[@]}"; do
     path=${paths[i]}/ longest=
-    while read -r _ _ device root point _; do
-      point=${point//\\040/ } point=${point%/}/ root=${root//\\040/ }
-      [[ $path == "$point"* && $point == "$longest"* ]] && longest=$point devices[i]=$device roots[i]=${root%/}/${path#"$point"}
+    while read -r _ _ device root point rest; do
+      normalize_mount
+      [[ $path == "$point"* && $point == "$longest"* ]] && longest=$point devices[i]=$device roots[i]=$root${path#"$point"}
     done <<<"$table"
   done
 }
 
 find_writers() {                           # each process has its own paths for the data, which its mounts reveal
-  local i pid file device root point options devices=() roots=() tables=()
+  local i pid file device root point options rest devices=() roots=() tables=() attachments=() host_attachments=''
   for pid in "${!written[@]}" "${containers[@]}"; do tables+=("/proc/$pid/mountinfo"); done
   ((${#tables[@]})) || return
   locate_data
-  while read -r file _ device root point options _; do
+  while read -r file _ device root point options rest; do
     [[ $options == rw* ]] || continue
-    pid=${file#/proc/} pid=${pid%%/*} root=${root//\\040/ } root=${root%/}/ point=${point//\\040/ } point=${point%/}/
+    pid=${file#/proc/} pid=${pid%%/*}
+    normalize_mount
     for i in "${!devices[@]}"; do
       [ "$device" = "${devices[i]}" ] || continue
       if [[ $root == "${roots[i]}"* ]]; then # a container that was given the data may open them at any time
-        [[ ${written[$pid]}$'\n' == *$'\n'"${point%/}"[/$'\n']* ]] || { is_container "${cgroups[$pid]}" && is_younger "$pid" "${data[i]%% *}"; }
+        [[ ${written[$pid]}$'\n' == *$'\n'"${point%/}"[/$'\n']* ]] ||
+          { is_container "${cgroups[$pid]}" && is_younger "$pid" "${data[i]%% *}" && ! is_inherited "$pid" "${file#*:}"; }
       else [[ ${roots[i]} == "$root"* && ${written[$pid]} == *$'\n'"$point${roots[i]#"$root"}"* ]]
       fi && report "$pid" "${data[i]}"
     done
@@ -103,9 +130,11 @@ find_listeners() {
 }
 
 is_host_service() {                        # PID. Its port is a conflict, or is on another address: the unit did not start it.
-  local name service=${cgroups[$1]##*/}
+  local name service=${cgroups[$1]%/runtime}
+  service=${service%/libpod-payload-*} service=${service##*/} # Quadlet divides the cgroup of a service
   read -r name <"/proc/$1/comm"
-  [[ $name == sshd* ]] || [[ $name != docker-proxy && $service == *.service && $service != @(atd|cron|crond|ssh|sshd).service &&
+  # Podman's DNS server has a scope of its own, and port 53 on each bridge.
+  [[ $name == @(sshd*|aardvark-dns) ]] || [[ $name != docker-proxy && $service == *.service && $service != @(atd|cron|crond|ssh|sshd).service &&
     ! -e /run/systemd/transient/$service ]]
 }
 
