@@ -87,6 +87,8 @@ fetch() {
 # volume DIRECTORY --image=IMAGE TARGET gives an empty volume the files and the owner of TARGET in the image, as Docker does.
 # A volume that has files is never changed. Podman's own volumes would be chowned again on every new machine.
 volume() {
+  # A subpath may name a file.
+  if [ -f "$1" ] && [ ! -L "$1" ]; then enter "${1%/*}"; return; fi
   expect_new "$1"
   [ -d "$1" ] && is_new='' || is_new=yes
   enter "$1"

@@ -15,7 +15,7 @@ describe_docker() {
     fail "Docker does not answer: start it, and stop the project with docker compose stop"
   fi
   xargs -r docker container inspect \
-    --format '{"container":{"Name":{{json .Name}},"Running":{{.State.Running}},"Labels":{{json .Config.Labels}},"Mounts":{{json .Mounts}}}}' <<<"$ids"
+    --format '{"container":{"Name":{{json .Name}},"Running":{{.State.Running}},"Restart":{{json .HostConfig.RestartPolicy.Name}},"Labels":{{json .Config.Labels}},"Mounts":{{json .Mounts}}}}' <<<"$ids"
   docker volume ls --quiet | xargs -r docker volume inspect --format '{"volume":{{json .}}}'
 }
 

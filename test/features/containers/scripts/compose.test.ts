@@ -172,4 +172,12 @@ test("the leader replaces the wait of release 0.6.0", async () => {
   assert.match(withCurrentWait(record).text, "TimeoutStartSec=infinity");
 });
 
+test("the subpath of a volume may be a file, but not a link", () => {
+  const volume = `${dirname(data)}/volume`;
+  write(volume, { file: "kept" });
+  symlinkSync("file", `${volume}/link`);
+  assert.is(call("volume", `${volume}/file`, "--image=web", "/file"), "0");
+  assert.match(call("volume", `${volume}/link`, "--image=web", "/file"), "symbolic link");
+});
+
 test.run();

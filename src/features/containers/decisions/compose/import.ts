@@ -14,6 +14,7 @@ import type { DataMount } from "./storage.ts";
 export interface DockerContainer {
   readonly Name: string;
   readonly Running: boolean;
+  readonly Restart: string;
   readonly Labels: Readonly<Record<string, string>> | null;
   readonly Mounts: readonly {
     readonly Type: string;
@@ -99,6 +100,13 @@ export function planImport(
       )
         warnings.add(`the volume ${Name} at ${Destination} of ${service} is not part of the dataset`);
     }
+  const restarting = containers
+    .filter(({ Restart }) => Restart === "always")
+    .map(({ Name }) => Name.slice(1));
+  if (restarting.length > 0)
+    warnings.add(
+      `after a reboot, Docker would start the project again with its old data; disable Docker, or run docker update --restart=no ${restarting.join(" ")}`,
+    );
   const isCopied = (path: string): boolean =>
     copies.some(({ from }) => path.length > 1 && overlaps(path, from));
   const running = origin.containers.filter(

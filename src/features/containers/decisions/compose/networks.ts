@@ -228,6 +228,10 @@ export function writePorts(unit: UnitWriter, { root }: Project, service: Value):
     const isVirtual = virtual.includes(ip.replace(/[[\]]/g, ""));
     if (!isPinned && !isVirtual && !/^(|0\.0\.0\.0|127\..*|\[::1?\])$/.test(bound))
       item.warn("is bound to an address that other machines may lack after a failover; remove the address");
+    if (outside === "53" && /^(|0\.0\.0\.0)$/.test(bound))
+      item.warn(
+        "collides with Podman's DNS server on port 53; set x-flotilla.address, and put that address before the port",
+      );
     // The cluster publishes a Port= at the machine's address.
     const isReserved = from !== undefined && !/^(127\.|\[::1\])/.test(bound);
     const ports = Array.from({ length: Math.min(to.count, RESERVED_MAX) }, (_, index) => {

@@ -189,7 +189,12 @@ class StorageWriter {
       mode,
       ...user,
     );
-    if (entry?.bytes && !mount.isReadOnly)
+    // Docker keeps a container's own files when it restarts, but Quadlet removes the container.
+    if (/\.(db|sqlite)3?$/.test(source) && !mount.isReadOnly)
+      value.warn(
+        `keeps only ${source}, so a crash loses a journal beside it; if it is a SQLite database, mount its directory`,
+      );
+    else if (entry?.bytes && !mount.isReadOnly)
       value.warn(`makes ${source} part of the project's data; if the container only reads it, add :ro`);
   }
 

@@ -175,4 +175,22 @@ test("an import after docker compose down needs the directory, and never replace
   );
 });
 
+test("an import warns of stopped containers that Docker starts again", () => {
+  const Labels = { "com.docker.compose.project": "shop", "com.docker.compose.oneoff": "False" };
+  const containers = ["always", "unless-stopped"].map((Restart, index) => ({
+    Name: `/shop-web-${index}`,
+    Running: false,
+    Restart,
+    Labels,
+    Mounts: [],
+  }));
+  const origin = { machine: "m1", directory: undefined, containers, volumes: [] };
+  assert.match(planImport(apply(""), origin, surveyOf(), []).warnings.join(), /--restart=no shop-web-0$/);
+});
+
+test("a database that is mounted without its journal draws a warning", () => {
+  assert.match(apply("./app.db:/app.db").reports.join(), /^warning .*mount its directory/);
+  assert.equal(apply("./app.db:/app.db:ro").reports, []);
+});
+
 test.run();

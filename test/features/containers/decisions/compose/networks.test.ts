@@ -89,4 +89,10 @@ for (const line of ["expose: [3000]", 'ports: ["127.0.0.1:81:3000"]', 'ports: ["
     assert.is(published(), second);
   });
 
+test("port 53 on all addresses draws a warning", () => {
+  const warns = (port: string): boolean =>
+    /DNS server/.test(convert({ "compose.yaml": web(`ports: ["${port}"]`) }).reports.join());
+  assert.equal(["53:53/udp", "192.0.2.9:53:53/udp", "5353:53"].map(warns), [true, false, false]);
+});
+
 test.run();
