@@ -41,6 +41,7 @@ me=a now=1000 dl=1000 GRACE=50 REBOOT=70; ${gates}
 last_resort() { echo reboots; }
 exclusive_left() { ${left}; }
 mounts_left() { false; }
+end_escapes() { :; }
 ${functionOf("begin")}
 begin; wait`;
     return execFileSync("bash", ["-c", script], { encoding: "utf8" }).includes("reboots");

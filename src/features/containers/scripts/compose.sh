@@ -65,12 +65,18 @@ is_empty() {
   [ -z "$(find "$1" -mindepth 1 -maxdepth 1 -print -quit)" ]
 }
 
-# Changes to a directory of the dataset, and locks it. A container may have put a link in the place of one of its parents.
+# A container may have put a link in the place of a path in the dataset, or of one of its parents.
+expect_no_link() {
+  top=$(dataset_of "$1")
+  [ "$(realpath -m "$1")" = "$(realpath "$top")${1#"$top"}" ] || fail "$1 is behind a symbolic link"
+}
+
+# Changes to a directory of the dataset, and locks it.
 enter() {
   top=$(dataset_of "$1")
   # Otherwise the project would run, and its first snapshot would fail.
   case $0 in /run/flotilla-files/*) command -v restic >/dev/null || [ "$(stat -fc %T "$top")" = btrfs ] || need_package restic ;; esac
-  [ "$(realpath -m "$1")" = "$(realpath "$top")${1#"$top"}" ] || fail "$1 is behind a symbolic link"
+  expect_no_link "$1"
   mkdir -p "$1"
   cd "$1"
   exec 9<.
@@ -116,6 +122,8 @@ volume() {
 
 # empty_volume DIRECTORY --image=IMAGE TARGET [OWNER] is like volume, but copies no files.
 empty_volume() {
+  # Only a subpath lies within another volume.
+  case ${1#"$(dataset_of "$1")"} in /volumes/*/*) expect_no_link "$1" ;; esac
   [ ! -e "$1" ] || return 0
   expect_new "$1"
   is_bare=yes
