@@ -202,6 +202,12 @@ test("a rebuilt cluster keeps and restores its own snapshot, although the lost o
   assert.is(readdirSync(`${root}/rebuilt/snapshots`).length, 2);
   inCluster("c", `rm -r data\n${programText("restore")}`, "restore");
   assert.is(shell("cat data/file"), "newest");
+
+  // The repository cannot be read when the service starts with the files of a package.
+  inCluster("d", `echo stray >data/file; RESTIC_PASSWORD=wrong\n${programText("restore")}`, "restore");
+  assert.match(inCluster("d", '! sh -ec "$1" sh save 2>&1', saver), "backup-unrelated");
+  inCluster("d", `echo latest >request\n${programText("restore")}`, "restore");
+  inCluster("d", saver, "save");
 });
 
 test.run();

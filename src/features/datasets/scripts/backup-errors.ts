@@ -126,6 +126,12 @@ const explanations: readonly Explanation[] = [
     hint: "a standby is chosen among the eligible machines once the service is running; check flotillactl list-machines and flotillactl ready",
   },
   {
+    code: "backup-unrelated",
+    says: /backup-unrelated:/,
+    message: "the service started with files that did not come from its repository",
+    hint: "to get the repository's data, run flotillactl backup restore",
+  },
+  {
     code: "backup-empty",
     says: /backup-empty:/,
     message: "the directory was not backed up because it is empty",

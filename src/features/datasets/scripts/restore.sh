@@ -32,7 +32,9 @@ expect_known_data() {
   marker=$(readlink -m "$directory").flotilla-stay
   [ -n "${BACKUP_CLUSTER:-}" ] && [ -z "${FLOTILLA_NEWEST:-}${BACKUP_COPY+set}" ] && [ ! -e "$marker" ] && ! mountpoint -q "$directory" || return 0
   if ! listing=$(use_restic && query snapshots --no-lock --json --tag="$BACKUP_TAG" 2>&1); then
-    echo "the repository is new or cannot be read, so the existing files are not compared with it"
+    echo "the repository is new or cannot be read, so the first backup will compare the existing files with it"
+    : >"$directory.flotilla-uncompared"
+    sync -d "${directory%/*}/"
     return
   fi
   case $(printf '%s\n' "$listing" | order_snapshots | tail -n 1 | cut -d' ' -f5) in
@@ -116,5 +118,6 @@ replace_directory() {
   if [ -e "$directory" ] && { [ -s "$request" ] || has_data "$directory"; }; then mv -T "$directory" "$directory.before-$(date +%Y%m%dT%H%M%S)"; fi
   [ ! -e "$directory" ] || rmdir "$directory"
   durable_rename "$restored" "$directory"
+  [ -n "${BACKUP_COPY:-}" ] || rm -f "$directory.flotilla-uncompared"
   [ ! -s "$request" ] || mv "$request" "$request.done"
 }

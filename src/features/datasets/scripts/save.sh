@@ -115,6 +115,16 @@ save_live() {
   [ "$(fingerprint)" = "$original" ] || discard "$BACKUP_DIRECTORY was restored or rewritten during the backup: the snapshot is inconsistent"
 }
 
+# Completes expect_known_data of restore.sh, if that could not read the repository.
+expect_related_data() {
+  uncompared=$BACKUP_DIRECTORY.flotilla-uncompared
+  [ -z "${BACKUP_COPY:-}" ] && [ -e "$uncompared" ] || return 0
+  case $(printf '%s\n' "$listing" | order_snapshots | tail -n 1 | cut -d' ' -f5) in
+    '' | - | "$BACKUP_CLUSTER") rm "$uncompared" ;;
+    *) fail backup-unrelated "the present files would supersede the snapshots of another cluster: to allow that, remove $uncompared" ;;
+  esac
+}
+
 # Adds the cluster and the timeline to $tag, and records which snapshots may expire: see history.sh.
 choose_timeline() {
   rm -f "$BACKUP_LOCK.expiring"
@@ -126,6 +136,7 @@ choose_timeline() {
   fi
   if [ "$scope" != all ] || [ "$previous_writer" != "$writer" ]; then
     listing=$(query snapshots --no-lock --json --tag="$BACKUP_TAG")
+    expect_related_data
     now=$(date -u -d "$(grep -s . "$BACKUP_LOCK.time" || echo now)" +%s.%N)
     next=$(printf '%s\n' "$listing" | order_snapshots | next_timeline "${stay:-0}" "$now")
     echo "$writer $next" >"$BACKUP_LOCK.timeline"
