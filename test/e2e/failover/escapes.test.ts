@@ -49,9 +49,7 @@ const writersOf = (name: string): string[] =>
     .split("\n")
     .filter((line, index, all) => line !== all[index - 1]);
 async function reported(): Promise<string> {
-  const { problems } = JSON.parse((await ctl(["cluster", "status", "--json"])).stdout) as {
-    problems: { kind: string; unit: string }[];
-  };
+  const { problems } = await cluster.client().call("GET /v1/ready", { query: { look: false } });
   return problems
     .flatMap(({ kind, unit }) => (kind === "process-escaped" ? unit : []))
     .sort()
