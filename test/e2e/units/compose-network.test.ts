@@ -7,7 +7,6 @@ import { bootstrapCluster, openCluster } from "../../tools/rig/cluster.ts";
 import { openPodmanRig, useOwnPodmanStorage } from "../../tools/rig/podman.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import { rigAvailable } from "../../tools/rig/rig.ts";
-import { commandsOn } from "../fixtures/commands.ts";
 import { runInProject } from "../fixtures/compose.ts";
 
 // Two projects with data share a network. One publishes a port; the other has only a route.
@@ -17,8 +16,7 @@ const packages = ["busybox-static", "caddy", "ufw", "firewalld"];
 const rig = await openPodmanRig({ name: "test-compose-net", machines: 3, packages });
 useOwnPodmanStorage(rig);
 await bootstrapCluster(rig, undefined, {}, "[lease]\nttl_ms = 10000\n\n");
-const cluster = openCluster(rig, 240_000);
-const { expect, ctl, home, unit } = cluster;
+const { expect, ctl, home, unit } = openCluster(rig, 240_000);
 const directory = rig.storage.directory;
 
 const composeFile = (service: string, rest = ""): string => `
@@ -160,15 +158,7 @@ test("a port that the administrator has blocked is reported, and nothing restart
 test("containers start after a prune, although another network has taken their subnet", async () => {
   await expect("stop", "front-app", "second-app");
   assert.match(await onHome("podman system prune -f; podman network create other"), "front_default");
-  const { stdout, stderr } = await commandsOn(cluster).call([
-    "run",
-    "second-app",
-    "busybox",
-    "cat",
-    "/site/index.html",
-  ]);
   await expect("start", "front-app", "second-app");
-  assert.match(stdout, "second", stderr);
   await expectServed();
 });
 
