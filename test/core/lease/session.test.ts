@@ -157,6 +157,19 @@ test("a prepared session outlives other registrations, and sees the machine as i
   assert.is(await leader.next(), "ended");
 });
 
+test("a connection that an earlier release has recorded is cut off too", async () => {
+  const earlier = connect("c1", "7", "100");
+  await earlier.hello();
+  const ended = once(earlier.child, "exit");
+  copyFileSync(`${run}/conn/latest`, `${run}/conn/123`);
+  writeFileSync(`${run}/conn/latest`, "");
+  const session = connect("c1", "8", "1");
+  await session.hello();
+  assert.equal(await ended, [null, "SIGKILL"]);
+  assert.equal(readdirSync(`${run}/conn`), ["latest"]);
+  assert.is(await answer(session, "clock"), "ok");
+});
+
 test("a snapshot that was asked for on a machine is forgotten there when its restore unit leaves", async () => {
   const session = connect("c1", "8", "1");
   await session.hello();
