@@ -9,7 +9,7 @@ const advice: Readonly<Record<string, string>> = {
   "data-elsewhere":
     "bring that machine back, and the unit will start there; the journal of the restore unit shows why no snapshot is available; to start without the data, run flotillactl data forget UNIT",
   "restore-failed":
-    "run flotillactl data list to locate the data; to start without it, run flotillactl data forget UNIT",
+    "correct the cause, such as the repository or password in restic.env, and apply again; flotillactl data list locates other copies; to start without the data, run flotillactl data forget UNIT",
 };
 
 /** The advice for the first code in a text, such as the reason why a unit does not start. */
