@@ -54,6 +54,13 @@ checksum() {
   if openssl dgst -sha256 </dev/null &>/dev/null; then openssl dgst -sha256 -r; else sha256sum; fi
 }
 
+# The file of a stream that nobody has locked was left by a power cut.
+remove_abandoned() {
+  local other
+  shopt -s nullglob
+  for other in "$directory"/.part.*; do flock -n -E 0 "$other" rm -f "$other"; done
+}
+
 # accept FILE CHECKSUM, with the lock held. Other transfers of the artifact will find that it is complete.
 accept() {
   if [ "${2%% *}" != "${directory##*/}" ]; then
@@ -62,7 +69,8 @@ accept() {
   fi
   chmod 700 "$1"
   durable_rename "$1" "$directory/.file"
-  rm -f "$directory"/.part*
+  rm -f "$directory/.part"
+  remove_abandoned
 }
 
 # seal SIZE
@@ -77,13 +85,11 @@ seal() {
 
 # receive SIZE. Each stream has a file of its own, so that nothing changes it after its checksum is taken.
 receive() {
-  local other found length
-  shopt -s nullglob
+  local found length
   mkdir -p "$directory"
   lock
   [ ! -e "$directory/.file" ] || return 0
-  # A file that nobody has locked was left by a power cut.
-  for other in "$directory"/.part.*; do flock -n -E 0 "$other" rm -f "$other"; done
+  remove_abandoned
   expect_room "$1"
   part=$directory/.part.$$
   umask 077

@@ -31,6 +31,8 @@ const options: readonly (readonly [given: string, line: string, warning?: string
     "volumes/v/a:/v",
   ],
   ['extra_hosts: ["a.test: 192.0.2.1"]', "AddHost=a.test:192.0.2.1"],
+  ["deploy: { update_config: { failure_action: pause } }", "AutoRollback=no"],
+  ["deploy: { update_config: { failure_action: rollback } }", "X-ComposeFailureAction=rollback"],
   ["cpus: .5", "PodmanArgs=--cpus=.5"],
   ["cpu_quota: 5000", "PodmanArgs=--cpu-quota=5000"],
   ["ports: [9000-9005:90]", "PublishPort=9000:90", "any free port"],
