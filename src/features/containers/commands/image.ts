@@ -112,6 +112,11 @@ function createPinner(session: Session, options: PinOptions, defaultPolicy: Pull
       if (!isLocalImage(reference)) return pull(session, local, reference, kept, warn);
       const found = await findLocal(reference, kept);
       const lack = "neither Podman nor Docker on this host has it";
+      if (!found && !kept && runsOtherTag(earlier, reference) && !(await isOnMachines(session, local)))
+        throw new FlotillaError("image-pull", `neither this host nor the cluster has ${reference}`, {
+          at: unit.name,
+          hint: "nothing was changed; correct the tag, or build the image",
+        });
       if (!found) warn(kept ? keeping(local, kept, lack) : unpinned(local, reference, lack));
       return found ?? kept;
     };
@@ -138,6 +143,16 @@ function createPinner(session: Session, options: PinOptions, defaultPolicy: Pull
       return {};
     }
   };
+}
+
+/** Such a unit gets its images from this host, so a missing tag would only stop it. */
+function runsOtherTag(earlier: UnitView | undefined, reference: string): boolean {
+  const withoutTag = (name = ""): string => name.replace(/:[^/]*$/, "");
+  return (
+    earlier?.desired === "launched" &&
+    mentionsPin(earlier.text ?? "") &&
+    withoutTag(parseStored(earlier).flotilla.image?.reference) === withoutTag(reference)
+  );
 }
 
 /** Machines of different kinds may get different images for one reference, even if it has a digest. */

@@ -74,6 +74,15 @@ test("a tag is resolved once for all its units, and an unchanged tag gives the s
   assert.equal([kept.ids, kept.pulls], [[one.id], 0]);
 });
 
+test("a local tag that exists nowhere does not replace a running image", async () => {
+  const [pinned] = (await pin([web], one)).pinned;
+  const text = pinned.text.replaceAll("r.test/web", "localhost/web:1");
+  const options = { known: [{ ...pinned, text, desired: "launched" }] };
+  const typo = [generated("localhost/web:typo")];
+  assert.match(await pin(typo, failure(), options).then(String, String), "neither this host nor the cluster");
+  assert.match((await pin(typo, failure({ isOnMachine: true }), options)).warning, "is not pinned");
+});
+
 test("a known digest needs no registry, unless the platform changes", async () => {
   const reference = `r.test/web@sha256:${hashOf("d")}`;
   const known = (await pin([generated(reference)], one)).pinned;

@@ -39,7 +39,7 @@ export function judgeChange(
       .filter((other) => writers.every((unit) => projectOf(unit) !== other || hasService(other, unit.name)))
       .map((other) =>
         warning(
-          `${project} is a new project, and starts with empty volumes; to keep using the data of the project ${other}, add the line name: ${other}`,
+          `${project} is a new project, and starts with empty volumes; if it is the project ${other} under a new name, add the line name: ${other}`,
         ),
       );
   }
