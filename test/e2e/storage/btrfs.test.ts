@@ -92,7 +92,9 @@ test("a snapshot is verified, and an older one restored", async () => {
   await expect("backup", "run", service);
   await expect("backup", "restore", service, "--snapshot", id, "--yes");
   await untilIs("delta");
-  await expect("backup", "run", service);
+  // This is the snapshot that a failover would take.
+  await expect("backup", "restore", service, "--yes");
+  await untilIs("delta");
 });
 
 test("a snapshot that would lack something is refused", async () => {

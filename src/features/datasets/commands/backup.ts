@@ -197,9 +197,21 @@ export async function restoreBackup(session: Session, unit: string, options: Res
   const outcome = await (set
     ? restoreSet(session, set, wanted)
     : restartWithSnapshot(session, found, wanted));
+  if (!set) await saveRestoredData(session, unit, limitS);
   if (options.json) return printJson(outcome);
   print(`Restored ${found.unit} from snapshot ${outcome.snapshot}${asOf} on ${callMachine(outcome.machine)}`);
   tellPreviousData();
+}
+
+/** Makes the restored data the latest snapshot. The restore has succeeded even if this fails. */
+export async function saveRestoredData({ client }: Session, unit: string, limitS = DEFAULT_S): Promise<void> {
+  showProgress(`backing up ${unit}`);
+  await requestBackup(client, { unit, do: "run", limitS }).catch((error) =>
+    tell(
+      `Warning: until the next backup of ${unit}, a failover can bring the previous data back: ${describeError(error)}`,
+    ),
+  );
+  showProgress(undefined);
 }
 
 export const tellPreviousData = (): void =>

@@ -1,17 +1,16 @@
 import { timeoutMsOf, type WaitOptions } from "../../../cli/arguments/change-options.ts";
 import { ExplainedInterruption, usageError } from "../../../cli/exit.ts";
-import {
-  logProgress,
-  print,
-  printJson,
-  requireConsent,
-  showProgress,
-  tell,
-} from "../../../cli/output/terminal.ts";
+import { logProgress, print, printJson, requireConsent, tell } from "../../../cli/output/terminal.ts";
 import { type Session, uninterruptible } from "../../../cli/session.ts";
 import { selectUnit } from "../../../cli/units/selection.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
-import { bring, requestBackup, restoredSnapshot, tellPreviousData } from "../../datasets/commands/backup.ts";
+import {
+  bring,
+  requestBackup,
+  restoredSnapshot,
+  saveRestoredData,
+  tellPreviousData,
+} from "../../datasets/commands/backup.ts";
 import { chooseSnapshot } from "../../datasets/decisions/restore.ts";
 import type { DataRollbackView } from "../routes/restore-points.ts";
 
@@ -50,7 +49,7 @@ export async function rollBackWithData(
     );
     for (const { unit: service, id } of plan.snapshots) print(`Rolled back ${service} to snapshot ${id}`);
     tellPreviousData();
-    await replicate(session, plan);
+    for (const { unit: service } of plan.snapshots) await saveRestoredData(session, service);
   }
   if (options.json) printJson(plan);
 }
@@ -100,16 +99,4 @@ async function restore(
 async function isRestored(session: Session, { snapshots }: DataRollbackView): Promise<boolean> {
   for (const { by, id } of snapshots) if ((await restoredSnapshot(session, by)) !== id) return false;
   return true;
-}
-
-async function replicate({ client }: Session, { snapshots }: DataRollbackView): Promise<void> {
-  for (const { unit } of snapshots) {
-    showProgress(`backing up ${unit}`);
-    await requestBackup(client, { unit, do: "run" }).catch((error) =>
-      tell(
-        `Warning: until the next backup of ${unit}, a failover brings the discarded data back: ${describeError(error)}`,
-      ),
-    );
-  }
-  showProgress(undefined);
 }

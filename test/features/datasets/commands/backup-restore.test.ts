@@ -16,6 +16,7 @@ const snapshots = [{ id: "1234abcd", time: "2026-01-01T00:00:00.000Z", host: "m1
 function scene({ cutAt = Number.POSITIVE_INFINITY, refuses = "", isIgnored = false } = {}) {
   const clock = createVirtualClock();
   let calls = 0;
+  const saved: string[] = [];
   let [isLaunched, isUp, request, ran] = [true, true, "", ""];
   const call = async <T>(what: string, run: () => T): Promise<T> => {
     if (++calls >= cutAt) throw new FlotillaError("interrupted", "interrupted");
@@ -26,6 +27,7 @@ function scene({ cutAt = Number.POSITIVE_INFINITY, refuses = "", isIgnored = fal
     call: (_: "POST /v1/backups", { body: { do: deed, snapshot = "latest" } }: { body: BackupRequest }) =>
       call(deed, () => {
         if (deed === "ask") request = snapshot === "latest" ? "1234abcd" : snapshot;
+        if (deed === "run") saved.push(ran);
         if (deed === "withdraw") request = "";
         const output = deed === "asked" ? ran : request;
         return {
@@ -74,13 +76,20 @@ function scene({ cutAt = Number.POSITIVE_INFINITY, refuses = "", isIgnored = fal
     }
     return outcome;
   };
-  return { restore, calls: () => calls, state: () => ({ isLaunched, isUp, request, ran }) };
+  return { restore, saved, calls: () => calls, state: () => ({ isLaunched, isUp, request, ran }) };
 }
 
 test("the unit is down before it is left word of a snapshot, and starts with that", async () => {
   const { restore, state } = scene();
   assert.is(await restore(), "restored");
   assert.equal(state(), { isLaunched: true, isUp: true, request: "", ran: "1234abcd" });
+});
+
+test("the restored data become the latest snapshot, if the store allows it", async () => {
+  const { restore, saved } = scene();
+  await restore();
+  assert.equal(saved, ["1234abcd"]);
+  assert.is(await scene({ refuses: "run" }).restore(), "restored");
 });
 
 test("wherever the client is cut off, nothing waits to replace the data of a unit that runs on", async () => {
