@@ -39,7 +39,9 @@ export const hooks: ScriptHooks = {
   operations,
   extendUnit: ({ catalog }, { name }) => ({ additions: claimsOf(catalog, name).map(claimLine) }),
   confirmStop: async (link, unit, dropIn) => {
-    const escapes = hasClaims(dropIn) ? await link.findEscapes([unit]) : [];
+    // A mount that is in use cannot stop, and the session looks for it in other namespaces.
+    if (unit.endsWith(".mount") || !hasClaims(dropIn)) return;
+    const escapes = await link.findEscapes([unit]);
     if (escapes.length > 0)
       throw new FlotillaError("unit-outside", `the unit has stopped, but ${describeEscapes(escapes)}`, {
         at: unit,
