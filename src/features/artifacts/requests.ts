@@ -78,6 +78,7 @@ const POLL_MS = 50;
 const REQUIRE_MS = 20_000;
 
 const hints: Readonly<Record<string, string>> = {
+  "artifact-failed": "repair the machine and repeat the command, or exclude it with MachineMetadata=",
   "artifact-no-space": "free some space, or exclude the machine with MachineMetadata=",
   "artifact-architecture": "use a build for that processor, or exclude the machine with MachineMetadata=",
   "artifact-no-decompressor": "install it on the machine, or compress the archive with gzip",

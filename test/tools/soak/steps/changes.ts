@@ -63,6 +63,10 @@ const downAndUp = (verb: string, weight: number): Step => ({
   weight,
   run: async ({ site }) => {
     if (await change(site, verb, ...databaseUnits(site))) await claimStopped(site, verb);
+    const { stderr } = await site.operator.type(["apply", "units", `--timeout=${site.patienceS}`]);
+    // A new project needs its image on every eligible machine, and the refusal names the one to repair.
+    if (!site.defect || !stderr.includes(`cannot be stored on machine ${site.defect.machine.name} `)) return;
+    await repair(site);
     await apply(site);
   },
 });
