@@ -16,6 +16,9 @@ export type Run = (job: Job) => Promise<Result>;
 export const replayCommand = ({ scene, seed, mutant }: Job): string =>
   `npx just sim --scene ${scene} --seed ${seed}${mutant ? ` --mutant ${mutant}` : ""}`;
 
+/** Each mutant is a copy of the source, which Node.js cannot unload. */
+const MUTANTS_PER_PROCESS = 20;
+
 /** Distributes the items over `count` processes. `run` simulates one job at a time in the item's process. */
 export async function inWorkers<Item>(
   count: number,
@@ -23,11 +26,17 @@ export async function inWorkers<Item>(
   work: (item: Item, run: Run) => Promise<void>,
 ): Promise<void> {
   const serve = async (): Promise<void> => {
-    const child = fork(fileURLToPath(new URL("worker.ts", import.meta.url)), {
-      execArgv: ["--import", "tsx"],
-    });
+    const start = () =>
+      fork(fileURLToPath(new URL("worker.ts", import.meta.url)), { execArgv: ["--import", "tsx"] });
+    let child = start();
+    const loaded = new Set<string | undefined>();
     const run: Run = (job) =>
       new Promise((resolve, reject) => {
+        if (loaded.add(job.mutant).size > MUTANTS_PER_PROCESS) {
+          child.kill();
+          child = start();
+          loaded.clear();
+        }
         const onExit = () => reject(new Error(`the simulation crashed; replay: ${replayCommand(job)}`));
         child.once("exit", onExit).once("message", (result) => {
           child.off("exit", onExit);
