@@ -442,7 +442,7 @@ function locksOutStandbys(now: SetSituation, set: ReplicaSetRecord): boolean {
   return primaryReport(now)?.blockedBy === "standbys" && othersOf(now, set.primary).every(isLockedOut);
 }
 
-/** The switchover that must precede a restart of the primary, or the drain of its machine. */
+/** The switchover that must precede a restart of the primary, the drain of its machine, or the use of a foreign disk. */
 function plannedSwitchover(
   now: SetSituation,
   set: ReplicaSetRecord,
@@ -456,6 +456,10 @@ function plannedSwitchover(
       reason: `machine ${machine.id} is ${machine.isDrained ? "drained" : "about to reboot"}`,
       target,
     };
+  // A disk from before a rebuild ignores all orders until an election has raised the epoch above its own.
+  const ahead = othersOf(now, primary).find((unit) => (reportOf(now, unit)?.promised ?? 0) > set.epoch);
+  if (ahead !== undefined && !isLeaving(now, target))
+    return { reason: `${ahead} has a disk from an earlier cluster`, target };
   if (!awaitsRestart(now, primary) || presentStandbys(now, set).some((unit) => isUnsettled(now, unit)))
     return undefined;
   return { reason: `${primary} must restart`, target };
