@@ -59,6 +59,11 @@ for (const [name, prefix] of [
       for (const path of ["/srv/local", "/proc/1", "/run/flotilla"])
         assert.match(await sftp(`ls ${path}`), /not found/);
       assert.match(await sftp("mkdir /outside"), /Failure|denied/);
+      await shell(standby, "mount -o remount,size=$(($(df -k --output=used /run | tail -n 1) + 1024))k /run");
+      await shell(standby, "cat /dev/zero >/run/filler");
+      const listing = await sftp("ls /var/backups/restic");
+      await shell(standby, "rm /run/filler; mount -o remount,size=20% /run");
+      assert.match(listing, /snapshots/, "the replica is served although /run is full");
     }
 
     assert.is(await shell(home, "redis-cli SET k last"), "OK");

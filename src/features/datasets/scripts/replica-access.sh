@@ -30,7 +30,10 @@ serve_sftp() {
   (umask 077; mkdir -p "$repository")
   mkdir -p "$here/root/etc"
   [ -s "$here/root/etc/passwd" ] || echo "root:x:0:0::/:/bin/false" >"$here/root/etc/passwd"
-  exec systemd-run --quiet --pipe --wait --collect --description="Replica of $directory" \
+  # The server's unit needs a little of /run. If that is full, a failover continues on another machine, which reads this replica.
+  (($(stat -f -c %a "$here") >= 64)) || rm -f "$here/reserve"
+  trap '[ -s "$here/reserve" ] || head -c 256K /dev/zero >"$here/reserve" 2>/dev/null || true' EXIT
+  systemd-run --quiet --pipe --wait --collect --description="Replica of $directory" \
     -p "RootDirectory=$here/root" -p MountAPIVFS=no -p ProtectSystem=strict \
     -p "BindReadOnlyPaths=$server -/lib -/lib64 -/usr/lib -/usr/lib64" -p "BindPaths=/dev/null \"$repository\"" \
     -p "CapabilityBoundingSet=CAP_DAC_OVERRIDE CAP_FOWNER" -p NoNewPrivileges=yes -p RestrictSUIDSGID=yes \
