@@ -417,9 +417,25 @@ async function prepareMachine(options: PrepareOptions): Promise<void> {
   if (targets.some((target) => observedUnits.of(target).active === "active")) options.onHeld();
   // Its shutdown may have begun while there was no leader or no connection.
   if (await link.isLeaving()) await decide(context, { kind: "drain", machine: machineId, bootId }, machineId);
-  // A connection may have been lost between a push and its reload.
-  if (!(await areAsPushed(link, observedUnits.units()))) await link.reload();
+  await completePushes(options);
   if (context.view.state.machines.get(machineId)?.isExclusiveCapable) await installGuards(options);
+}
+
+/** A full /run must not keep a machine from becoming ready: its units could then neither be observed nor leave it. */
+const isOutOfSpace = (error: unknown): boolean => /not enough space|No space left/.test(describeError(error));
+
+/** A connection may have been lost between a push and its reload. */
+async function completePushes({ link, observedUnits }: PrepareOptions): Promise<void> {
+  if (await areAsPushed(link, observedUnits.units())) return;
+  await link.reload().catch(async (error) => {
+    if (!isOutOfSpace(error)) throw error;
+    for (const unit of [...observedUnits.units()]) {
+      const { dropIn } = observedUnits.of(unit);
+      // The difference makes the leader repeat the push, and report its failure, before anything starts.
+      if (dropIn !== undefined && !(await areAsPushed(link, [unit])))
+        observedUnits.note(unit, { dropIn: `${dropIn}# Not loaded.\n` });
+    }
+  });
 }
 
 const running = (observedUnits: ObservedUnits): string[] =>
@@ -480,7 +496,15 @@ async function stopMisplacedUnits(
   const misplaced = [...observedUnits.units()].filter(
     (unit) => (isForeign || isGuarded(observedUnits.of(unit))) && !mayRun(unit),
   );
-  await Promise.all(misplaced.map(settle));
+  const present = unitsInUse(link.inventory);
+  const stop = async (unit: string): Promise<void> => {
+    // Its files are reconciled again when the machine is ready.
+    const hasOnlyFiles = !isForeign && !present.includes(unit) && !isRunning(observedUnits.of(unit));
+    await settle(unit).catch((error) => {
+      if (!hasOnlyFiles || !isOutOfSpace(error)) throw error;
+    });
+  };
+  await Promise.all(misplaced.map(stop));
   if (misplaced.length === 0) return;
   const running = (await link.states(misplaced)).filter(
     ({ active }) => active !== "inactive" && active !== "failed",
@@ -494,6 +518,13 @@ async function stopMisplacedUnits(
       },
     );
 }
+
+const unitsInUse = ({ gates, running, outside, mounts }: Inventory): string[] => [
+  ...gates.keys(),
+  ...running,
+  ...outside,
+  ...mounts.map(({ unit }) => unit),
+];
 
 async function decide({ propose }: LeaderContext, decision: Decision, at: string): Promise<void> {
   resultOf(await propose(decision), at);

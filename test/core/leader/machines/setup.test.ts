@@ -3,7 +3,9 @@ import * as assert from "uvu/assert";
 import { restoreState } from "../../../../src/core/cluster/restore.ts";
 import { setUpMachine } from "../../../../src/core/leader/machines/controller.ts";
 import { dropIn, dropInPath } from "../../../../src/core/lease/drop-in.ts";
+import { machineFiles } from "../../../../src/core/lease/machine-files.ts";
 import { unitFilePath } from "../../../../src/core/lease/paths.ts";
+import { shutdownFiles } from "../../../../src/core/machine/systemd/shutdown.ts";
 import { testCluster } from "../../cluster/state.ts";
 import { fakeMachine, holdStop } from "../link.ts";
 import { testContext } from "../test-context.ts";
@@ -64,6 +66,30 @@ test("a lease that is held is renewed once intruders are gone, and before a relo
     [...order].sort((a, b) => a - b),
   );
   assert.is(machine.done.filter((step) => step === "held").length, 1);
+});
+
+test("a machine whose systemd refuses to reload becomes ready, unless an intruder was running", async () => {
+  const setUp = async (state: string, isExclusive: boolean) => {
+    const { context, machine, link } = intruded();
+    const pushed = dropIn({ name: "x.service", text, isExclusive });
+    for (const file of [...machineFiles(context.view.state.lease), ...shutdownFiles()])
+      machine.files.set(file.path, file.text);
+    machine.files.set(dropInPath("x.service"), pushed);
+    machine.active.set("x.service", state);
+    const { show } = link;
+    link.show = async (name) => ({ ...(await show(name)), needDaemonReload: true });
+    link.reload = () => Promise.reject(new Error("Refusing to reload, not enough space available"));
+    const { value } = await settled(
+      setUpMachine(context, "m1", link, [], () => {}),
+      context,
+    );
+    assert.is.not(value?.observedUnits.of("x.service").dropIn, pushed);
+    return value !== undefined;
+  };
+  assert.equal(
+    [await setUp("active", false), await setUp("inactive", true), await setUp("active", true)],
+    [true, true, false],
+  );
 });
 
 test("a machine that is shutting down when a leader comes to it is not taken for one that stays", async () => {
