@@ -18,6 +18,10 @@ operate  POST   /v1/status
 operate  GET    /v1/journal
 operate  POST   /v1/quadlet
 operate  POST   /v1/images
+read     GET    /v1/pull-policy
+admin    POST   /v1/pull-policy
+operate  POST   /v1/restore-points
+operate  POST   /v1/restore-points/rollback
 operate  POST   /v1/projects/:name/storage
 read     POST   /v1/units/check
 read     POST   /v1/dry-run
