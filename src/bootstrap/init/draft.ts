@@ -124,7 +124,7 @@ export function formatClusterFile({ name, identity, jump, machines, pool, packag
     ...setting("packages", packages),
     "",
     "# A btrfs pool on every machine gives new services atomic snapshots, and a failover that copies no data.",
-    "# Databases commit more slowly in it. It can grow later, but not shrink. See docs/guides/pool.md.",
+    "# Databases commit more slowly in it. It can grow later, but not shrink. See docs/guides/local-disks.md.",
     ...(pool.size === null
       ? [`# It is not set, because ${pool.reason}.`, '# pool = { size = "20G" }']
       : [`pool = { size = "${pool.size}" }`]),

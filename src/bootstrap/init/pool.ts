@@ -50,9 +50,9 @@ export const explainPool = ({ size, reason }: PoolChoice): string[] =>
   size === null
     ? [
         `Bootstrap will create no pool, because ${reason}`,
-        "Data outside btrfs are copied with restic, which is slow for large databases; see docs/guides/pool.md",
+        "Data outside btrfs are copied with restic, which is slow for large databases; see docs/guides/local-disks.md",
       ]
     : [
         `Bootstrap will reserve ${size} on each machine for the pool, which holds the services' data`,
-        "It makes snapshots and failovers fast, and database commits slower; see docs/guides/pool.md",
+        "It makes snapshots and failovers fast, and database commits slower; see docs/guides/local-disks.md",
       ];

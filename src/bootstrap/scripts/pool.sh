@@ -12,7 +12,7 @@ unit=$(systemd-escape --path --suffix=mount "$pool")
 # A device may be visible to several machines, and two that mount it would destroy the file system.
 label=flotilla-$(</etc/machine-id)
 mib=$((1024 * 1024))
-replace="to replace the pool, see docs/guides/pool.md"
+replace="to replace the pool, see docs/guides/local-disks.md"
 
 refuse() { # MESSAGE HINT
   printf 'refused %s\nhint %s\n' "$1" "$2"
@@ -235,7 +235,7 @@ grow() {
 
 if [ -z "$kind" ]; then
   [ ! -e "$units/$unit" ] || printf '%s\n' "warning cluster.toml sets no pool, but the machine has one, which remains in use" \
-    "hint restore the setting; to remove the pool, see docs/guides/pool.md"
+    "hint restore the setting; to remove the pool, see docs/guides/local-disks.md"
   exit
 fi
 

@@ -33,7 +33,7 @@ const QUIET_MS = 3_000;
 /** The migration succeeds, but the server does not start. */
 const BROKEN_RELEASE = '#!/bin/sh\n[ "$1" ]\n';
 
-/** Copies the example, and adds what docs/guides/web-application.md asks of the reader. Returns the CA's certificate. */
+/** Copies the example, and adds what docs/examples/README.md asks of the reader. Returns the CA's certificate. */
 function prepareDirectory(rig: Rig, directory: string, repository: string): string {
   const database = bracketed(onRigNetwork(rig, "192.0.2.50"));
   cpSync(`${checkout}/docs/examples/miniflux`, directory, { recursive: true });
