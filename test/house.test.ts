@@ -3,7 +3,10 @@ import { dirname, join, relative } from "node:path";
 import { transform } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { features } from "../src/features/list.ts";
+import { controllerDefinitions } from "../src/core/leader/leader.ts";
+import { flotillaOptions } from "../src/core/unit/flotilla.ts";
+import { features, order } from "../src/features/list.ts";
+import "./member-features.ts";
 
 // The house rules that no linter knows: which way imports run, and what may have effects.
 
@@ -65,6 +68,43 @@ test("the roles of features import one way", () => {
   assert.equal(
     wrongImports(valuesOf, (file, target) => rankOf(file) >= 0 && rankOf(target) > rankOf(file)),
     [],
+  );
+});
+
+const layerOf = (file: string): number =>
+  features.findIndex(({ name }) => file.startsWith(`features/${name}/`));
+
+test("a feature imports values only from the features before it, also on demand", () => {
+  const loadedBy = (file: string): string[] => {
+    const text = readFileSync(join(src, file), "utf8").replace(/(im|ex)port type \{[^;]*;/g, "");
+    return [...text.matchAll(/(?:from|import)\s*\(?\s*"(\.[^"]+)"/g)].map(([, path = ""]) =>
+      resolved(file, path),
+    );
+  };
+  assert.equal(
+    wrongImports(loadedBy, (file, target) => layerOf(file) >= 0 && layerOf(target) > layerOf(file)),
+    [],
+  );
+});
+
+test("no feature imports the daemon", () => {
+  assert.equal(
+    wrongImports(
+      importsOf,
+      (file, target) => /^(features|compat)\//.test(file) && target.startsWith("daemon/"),
+    ),
+    [],
+  );
+});
+
+test("the order lists each controller once, and only options that exist", () => {
+  assert.equal(
+    controllerDefinitions().map(({ name, label }) => name ?? label),
+    [...new Set(order.controllers)],
+  );
+  assert.equal(
+    [...flotillaOptions().keys()].filter((name) => order.options.includes(name)),
+    order.options,
   );
 });
 

@@ -1,7 +1,7 @@
 import { Command, CommanderError } from "commander";
 import { fromGo } from "../compat/commands/fleetctl.ts";
 import { enableFeatures } from "../core/feature.ts";
-import { features } from "../features/list.ts";
+import { features, order } from "../features/list.ts";
 import { FlotillaError } from "../util/error.ts";
 import { commandIndex, completeCommand, isGiven } from "./arguments/command-line.ts";
 import { addGlobalOptions, type GlobalOptions } from "./arguments/global-options.ts";
@@ -122,5 +122,5 @@ for (const stream of [process.stdout, process.stderr])
     if (error.code !== "EPIPE") process.exit(exitCodes.failed);
     if (endsWithOutput) process.exit(exitCodes.ok);
   });
-enableFeatures(features);
+enableFeatures(features, order);
 process.exitCode = await run(process.argv.slice(2));

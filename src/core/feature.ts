@@ -24,13 +24,29 @@ export interface Feature extends Loaders {
   readonly name: string;
 }
 
+/** The sequences in which parts of the core and of the features alternate. */
+export interface Order {
+  /** By name or label. They are created, notified and ended in this order, so each can rely on those before it. Others come last. */
+  readonly controllers: readonly string[];
+  /** Options of `[X-Flotilla]` are documented and read in this order. Any other follows the option that is declared before it. */
+  readonly options: readonly string[];
+}
+
+let order: Order | undefined;
 let enabled: readonly Feature[] | undefined;
 const loaded = new Map<Role, readonly unknown[]>();
 
 /** A program calls this before it uses the core. With an empty list, the core is a plain scheduler. */
-export function enableFeatures(features: readonly Feature[]): void {
+export function enableFeatures(features: readonly Feature[], ordered: Order): void {
   if (features !== enabled) loaded.clear();
   enabled = features;
+  order = ordered;
+}
+
+/** Undefined if the name is not listed. */
+export function indexInOrder(list: keyof Order, name: string): number | undefined {
+  const position = order?.[list].indexOf(name) ?? -1;
+  return position < 0 ? undefined : position;
 }
 
 export function enabledFeatures(): readonly Feature[] {

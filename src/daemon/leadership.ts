@@ -1,13 +1,13 @@
 import type { MemberReport } from "../api/contract/member.ts";
 import type { Leading } from "../api/routes/leading.ts";
 import type { MachineRequests } from "../api/routes/machine-requests.ts";
+import { type FindMember, type MemberCall, streamMember } from "../api/server/members.ts";
 import type { WatchOptions } from "../api/watch.ts";
 import type { LeaderOptions } from "../core/leader/context.ts";
 import { lead } from "../core/leader/leader.ts";
 import { createRequests } from "../core/leader/requests/requests.ts";
 import type { Consensus } from "../core/raft/consensus.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
-import { type FindMember, type MemberCall, streamMember } from "./serve.ts";
 
 export interface Leadership {
   /** Undefined unless this member leads. */

@@ -1,10 +1,10 @@
 import { enableFeatures, loadRoles } from "../core/feature.ts";
-import { features } from "../features/list.ts";
+import { features, order } from "../features/list.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { createProgram } from "./command-line.ts";
 import { exitStatusOf } from "./exit.ts";
 
-enableFeatures(features);
+enableFeatures(features, order);
 await loadRoles("options", "state", "decisions", "scripts", "requests", "controller", "routes");
 createProgram()
   .parseAsync()

@@ -1,4 +1,5 @@
 import { reachAnswer, reachQuery } from "../api/contract/machine.ts";
+import { askMember, type FindMember } from "../api/server/members.ts";
 import { type Route, route } from "../api/server/route.ts";
 import type { Replica } from "../core/cluster/apply.ts";
 import type { LeaderOptions } from "../core/leader/context.ts";
@@ -6,7 +7,6 @@ import { probeAllSshPorts, type ReachReport } from "../core/machine/probes/ssh-p
 import type { Budget } from "../core/machine/ssh/budget.ts";
 import type { Consensus } from "../core/raft/consensus.ts";
 import { FlotillaError } from "../util/error.ts";
-import { askMember, type FindMember } from "./serve.ts";
 
 /** Reports to the leader which machines this member reaches. It only probes them, and never registers there (lease.md, rule 8). */
 export function createMemberReports(

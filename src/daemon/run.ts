@@ -4,6 +4,7 @@ import { createMachineRequests } from "../api/routes/machine-requests.ts";
 import { createMetrics, type Metrics } from "../api/routes/metrics.ts";
 import { leaderRoutes } from "../api/routes/routes.ts";
 import { createRate } from "../api/server/caller.ts";
+import { createMemberFinder, forwardRequest } from "../api/server/members.ts";
 import { createRequestHandler, type Front } from "../api/server/server.ts";
 import type { Replica } from "../core/cluster/apply.ts";
 import { isRevoked } from "../core/cluster/credentials.ts";
@@ -35,7 +36,7 @@ import { logEvents, withNames } from "./log-events.ts";
 import { join } from "./member.ts";
 import { createMemberReports } from "./member-reports.ts";
 import { createMonitor } from "./monitor/monitor.ts";
-import { createMemberFinder, forwardRequest, serveLoopback, serveSocket, serveTls } from "./serve.ts";
+import { serveLoopback, serveSocket, serveTls } from "./serve.ts";
 
 /** The time limit for an orderly stop, in milliseconds. Handing over leadership takes a few. */
 const STOP_MS_MAX = 2_000;

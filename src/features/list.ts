@@ -1,5 +1,5 @@
 import { compat } from "../compat/feature.ts";
-import type { Feature } from "../core/feature.ts";
+import type { Feature, Order } from "../core/feature.ts";
 import { addresses } from "./addresses/feature.ts";
 import { apply } from "./apply/feature.ts";
 import { artifacts } from "./artifacts/feature.ts";
@@ -15,21 +15,92 @@ import { replicaSets } from "./replica-sets/feature.ts";
 import { rollouts } from "./rollouts/feature.ts";
 import { volumes } from "./volumes/feature.ts";
 
-/** The core calls the hooks of the features in this order. */
+/** The layers, lowest first: a feature imports values only from those before it. The core calls their hooks in this order. */
 export const features: readonly Feature[] = [
   volumes,
   addresses,
-  health,
   datasets,
-  replicaSets,
-  containers,
   artifacts,
+  containers,
+  replicaSets,
   escapes,
   rollouts,
   proxy,
+  health,
   dns,
   maintenance,
   readiness,
   apply,
   compat,
 ];
+
+export const order: Order = {
+  controllers: [
+    // What the others build on
+    "renewals",
+    "placer",
+    "fencing",
+    "reachability",
+    "plannedMoves",
+    "drains",
+    "replicaSets",
+    // Failures and health
+    "failures",
+    "failovers",
+    "healthChecks",
+    "crashes",
+    "restarts",
+    "remedies",
+    // Data
+    "backups",
+    "copies",
+    "snapshotCosts",
+    "walArchives",
+    "escapes",
+    "standbys",
+    "roles",
+    "departures",
+    "dataWatch",
+    "storages",
+    "dataReturn",
+    // Deployment and maintenance
+    "rollouts",
+    "datasets",
+    "reboots",
+    "maintenanceMode",
+    "artifacts",
+    "uploads",
+    "upstreams",
+    "verifier",
+    "volumes",
+    // Lost machines and members
+    "takeovers",
+    "capacity",
+    "memberKeys",
+    "format",
+    "removedMachines",
+    // Independent of the others
+    "firewalls",
+    "publishedPorts",
+    "applies",
+  ],
+  options: [
+    "Exclusive",
+    "MinHealthyTime",
+    "Access",
+    "After",
+    "Data",
+    "Address",
+    "Port",
+    "Role",
+    "Restore",
+    "OnFailure",
+    "HealthCheck",
+    "PrimaryHook",
+    "Artifact",
+    "PinnedImage",
+    "Upstream",
+    "AddressHook",
+    "Sticky",
+  ],
+};

@@ -8,7 +8,7 @@ import { flotillaOptions } from "../core/unit/flotilla.ts";
 import type { DocumentedOption, FlotillaOption } from "../core/unit/option.ts";
 import { createProgram } from "../daemon/command-line.ts";
 import { configSchema, defaultConfigPath } from "../daemon/config.ts";
-import { features } from "../features/list.ts";
+import { features, order } from "../features/list.ts";
 import { bold, entry, heading, literal, type Page, paragraph, subheading, text } from "./roff.ts";
 
 /** The help of a command, followed by that of its subcommands. */
@@ -157,7 +157,7 @@ function describeRepeat({ repeat }: FlotillaOption): string {
 }
 
 export async function unitPage(): Promise<Page> {
-  enableFeatures(features);
+  enableFeatures(features, order);
   await loadRoles("options");
   return {
     name: "flotilla.unit",

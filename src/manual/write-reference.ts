@@ -1,9 +1,9 @@
 import { writeFileSync } from "node:fs";
 import { enableFeatures, loadRoles } from "../core/feature.ts";
-import { features } from "../features/list.ts";
+import { features, order } from "../features/list.ts";
 import { referencePages } from "./reference.ts";
 
-enableFeatures(features);
+enableFeatures(features, order);
 await loadRoles("options");
 for (const [file, text] of Object.entries(await referencePages()))
   writeFileSync(`docs/reference/${file}`, text);

@@ -4,13 +4,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { apiOf } from "../../src/api/server/members.ts";
 import { parseClusterFile } from "../../src/bootstrap/cluster-file.ts";
 import { memberFiles } from "../../src/bootstrap/member-files.ts";
 import { parseSurvey } from "../../src/bootstrap/survey.ts";
 import { formatAddress, readAddress } from "../../src/core/raft/address.ts";
 import { parseUnit } from "../../src/core/unit/unit.ts";
 import { readConfig } from "../../src/daemon/config.ts";
-import { apiOf } from "../../src/daemon/serve.ts";
 
 const file = parseClusterFile(
   { name: "harbour", member_port: 7500, machine: [{ address: "192.0.2.1", name: "m1", member: true }] },

@@ -6,7 +6,7 @@ import { database, scripted } from "../tools/sim/whole/scripts/script.ts";
 import { disk } from "../tools/sim/whole/units.ts";
 
 // The simulator enables all features when it is imported.
-enableFeatures([]);
+enableFeatures([], { controllers: [], options: [] });
 await loadRoles("options", "state", "decisions", "scripts", "requests", "controller");
 
 const db = database();

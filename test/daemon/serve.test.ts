@@ -4,7 +4,7 @@ import { Agent, createServer } from "node:https";
 import type { AddressInfo, Socket } from "node:net";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { askMember, createMemberFinder, forwardRequest } from "../../src/daemon/serve.ts";
+import { askMember, createMemberFinder, forwardRequest } from "../../src/api/server/members.ts";
 import { createAuthority } from "../core/raft/certificates.ts";
 
 test("a member that has rebooted is asked over a new connection, not over one that was kept", async () => {

@@ -277,3 +277,6 @@ export function loadState(text: string, { max }: Formats = formats): ClusterStat
   });
   return Object.fromEntries(fields);
 }
+
+export const isSameDefinition = (one: Definition, other: Definition): boolean =>
+  one.text === other.text && JSON.stringify(one.files ?? []) === JSON.stringify(other.files ?? []);

@@ -47,18 +47,19 @@ export interface Controller {
   end(): void;
 }
 
-/** With a `name`, the controller becomes that member of `Leader`, which its feature declares by declaration merging. */
+/**
+ * With a `name`, the controller becomes that member of `Leader`, which its feature declares by declaration merging.
+ * A `label` only identifies it in `Order`.
+ */
 export type ControllerDefinition = {
-  /**
-   * Controllers are created, notified and ended in ascending rank, so one can rely on those of a lower rank. Below 100: what
-   * others build on · 100: failures and health · 200: data · 300: deployment and maintenance · 400: lost machines and members.
-   * Controllers without a rank come last, in the order of the features.
-   */
-  readonly rank?: number;
   readonly watches?: readonly WatchSubject[];
 } & (
   | {
-      [Name in keyof Leader]: { readonly name: Name; create(leader: Leader): Leader[Name] & Controller };
+      [Name in keyof Leader]: {
+        readonly name: Name;
+        readonly label?: never;
+        create(leader: Leader): Leader[Name] & Controller;
+      };
     }[keyof Leader]
-  | { readonly name?: never; create(leader: Leader): Controller }
+  | { readonly name?: never; readonly label: string; create(leader: Leader): Controller }
 );

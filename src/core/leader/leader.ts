@@ -1,7 +1,7 @@
 import { limitConcurrency } from "../../util/concurrency.ts";
 import type { Command } from "../cluster/command.ts";
 import type { Answer } from "../cluster/state.ts";
-import { hooksOf } from "../feature.ts";
+import { hooksOf, indexInOrder } from "../feature.ts";
 import { createView } from "../schedule/view.ts";
 import { parseUnit } from "../unit/unit.ts";
 import { createBacklog } from "./backlog.ts";
@@ -55,21 +55,18 @@ export interface Leader
 const readyIn = (leader: Leader) => (id: string) => leader.controllers.get(id)?.phase === "ready";
 
 const coreControllers: readonly ControllerDefinition[] = [
-  { rank: 10, name: "renewals", create: createRenewals },
+  { name: "renewals", create: createRenewals },
   {
-    rank: 20,
     name: "placer",
     create: (leader) =>
       createPlacer(leader, (unit, machine) => leader.controllers.get(machine)?.settle(unit)),
   },
   {
-    rank: 30,
     name: "fencing",
     watches: ["machines"],
     create: (leader) => createFencing({ context: leader, operate: leader.operate, isReady: readyIn(leader) }),
   },
   {
-    rank: 40,
     name: "reachability",
     create: (leader) => {
       const { replica, consensus, watchers } = leader;
@@ -77,19 +74,23 @@ const coreControllers: readonly ControllerDefinition[] = [
       return createReachabilityCheck({ context: leader, replica, consensus, isReady, onChecked });
     },
   },
-  { rank: 50, name: "plannedMoves", create: createPlannedMoves },
-  { rank: 110, watches: ["units"], create: followFailovers },
-  { rank: 240, watches: ["units"], create: followDepartures },
-  { rank: 330, watches: ["machines"], create: followMaintenance },
-  { rank: 400, watches: ["machines"], create: (leader) => createQueue(leader, takeOverLostMachines(leader)) },
+  { name: "plannedMoves", create: createPlannedMoves },
+  { label: "failovers", watches: ["units"], create: followFailovers },
+  { label: "departures", watches: ["units"], create: followDepartures },
+  { label: "maintenanceMode", watches: ["machines"], create: followMaintenance },
   {
-    rank: 410,
+    label: "takeovers",
+    watches: ["machines"],
+    create: (leader) => createQueue(leader, takeOverLostMachines(leader)),
+  },
+  {
+    label: "capacity",
     watches: ["machines"],
     create: (leader) => createQueue(leader, agreeOn(leader, decideCapacity)),
   },
-  { rank: 420, watches: ["machines"], create: followMemberKeys },
-  { rank: 430, watches: ["members"], create: followFormat },
-  { rank: 440, create: (leader) => cleanRemovedMachines(leader, leader.replica) },
+  { label: "memberKeys", watches: ["machines"], create: followMemberKeys },
+  { label: "format", watches: ["members"], create: followFormat },
+  { label: "removedMachines", create: (leader) => cleanRemovedMachines(leader, leader.replica) },
 ];
 
 /** Starts the work of a leader. Call it after an entry of its own term was committed and applied here. */
@@ -167,10 +168,11 @@ export function lead(options: LeaderOptions): Leader {
   return leader;
 }
 
-function controllerDefinitions(): ControllerDefinition[] {
-  const rankOf = ({ rank = Number.MAX_SAFE_INTEGER }: ControllerDefinition): number => rank;
+export function controllerDefinitions(): ControllerDefinition[] {
+  const positionOf = ({ name, label }: ControllerDefinition): number =>
+    indexInOrder("controllers", name ?? label) ?? Number.MAX_SAFE_INTEGER;
   const ofFeatures = hooksOf("controller").flatMap(({ controllers = [] }) => controllers);
-  return [...coreControllers, ...ofFeatures].sort((a, b) => rankOf(a) - rankOf(b));
+  return [...coreControllers, ...ofFeatures].sort((a, b) => positionOf(a) - positionOf(b));
 }
 
 /** Creates a leader without its controllers, which `lead` adds. */

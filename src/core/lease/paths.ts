@@ -6,6 +6,8 @@ export const givenUpDirectory = "/etc/flotilla/given-up";
 export const unitDirectory = "/run/systemd/system";
 /** Files that came with units, in a directory for each. Not below runDirectory, which only root may enter. */
 export const filesDirectory = "/run/flotilla-files";
+/** Installed releases. They are on disk, but are not the state of any service. */
+export const artifactDirectory = "/var/lib/flotilla-artifacts";
 /** Requests to restore units: one file for each, removed when the unit leaves the machine. */
 export const restoreDirectory = "/run/flotilla-restore";
 /** The transient units of `flotillactl exec` and `run`. They stop with their service and have no gate, so session.sh skips them. */

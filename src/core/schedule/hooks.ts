@@ -1,5 +1,5 @@
 import type { Decision } from "../cluster/command.ts";
-import type { ClusterState, Placement, UnitRecord } from "../cluster/state.ts";
+import type { ClusterState, Definition, Placement, UnitRecord } from "../cluster/state.ts";
 import { hooksOf } from "../feature.ts";
 import type { Situation } from "../leader/decisions/situation.ts";
 import type { Checks } from "../leader/decisions/status.ts";
@@ -35,6 +35,8 @@ interface UnitTraits {
   hasNoOwner?(name: string): boolean;
   /** Whether the unit has a new definition that may still be reverted. */
   isUnverified?(record: UnitRecord): boolean;
+  /** The earlier definitions to which the unit can be rolled back, oldest first. */
+  rollbackTargets?(state: ClusterState, record: UnitRecord): readonly Definition[];
   /** The record that applies on this machine in place of the unit's current one. */
   recordOn?(state: ClusterState, unit: string, machine: string): UnitRecord | undefined;
 }

@@ -1,5 +1,5 @@
 import { FlotillaError } from "../../util/error.ts";
-import { hooksOf } from "../feature.ts";
+import { hooksOf, indexInOrder } from "../feature.ts";
 import { firstFormat, introducedIn } from "../format.ts";
 import { fileMode, isFileName } from "./attachment.ts";
 import { type Assignment, positionIn } from "./file.ts";
@@ -91,7 +91,7 @@ export function flotillaOptions(): ReadonlyMap<string, FlotillaOption> {
   const ranked = [coreOptions, ...hooks.map(({ options = [] }) => options)].flatMap((options) => {
     let rank = Number.MAX_SAFE_INTEGER;
     return options.map((option) => {
-      rank = option.rank ?? rank;
+      rank = indexInOrder("options", option.name) ?? rank;
       return { option, rank };
     });
   });
@@ -220,7 +220,6 @@ const hasNewFileSpelling = (values: readonly string[]): boolean =>
 export const coreOptions: readonly FlotillaOption[] = [
   {
     name: "Exclusive",
-    rank: 10,
     value: "yes|no",
     meaning:
       "Whether the unit must never run twice in the cluster. An exclusive unit is bound to its machine's " +
@@ -244,7 +243,6 @@ export const coreOptions: readonly FlotillaOption[] = [
   },
   {
     name: "After",
-    rank: 40,
     value: "UNIT...",
     repeat: "adds",
     meaning:
@@ -327,7 +325,6 @@ export const coreOptions: readonly FlotillaOption[] = [
   },
   {
     name: "Port",
-    rank: 70,
     value: "NAME:PORT[/udp]...",
     repeat: { per: "name and protocol", keysOf: portKeysOf },
     meaning:
@@ -338,7 +335,6 @@ export const coreOptions: readonly FlotillaOption[] = [
   },
   {
     name: "OnFailure",
-    rank: 100,
     value: "stay|move",
     example: "OnFailure=move",
     isForPlacement: true,
@@ -366,7 +362,6 @@ export const coreOptions: readonly FlotillaOption[] = [
   },
   {
     name: "Sticky",
-    rank: 160,
     value: "yes|no",
     example: "Sticky=yes",
     isForPlacement: true,

@@ -18,8 +18,6 @@ export interface DocumentedOption {
 
 /** An option of `[X-Flotilla]`: its documentation and its parser. */
 export interface FlotillaOption extends DocumentedOption {
-  /** Options are documented and read in ascending rank. Default: the rank of the option before it, or else the end. */
-  readonly rank?: number;
   /** For error messages. */
   readonly example?: string;
   /** The format that must be in force, or a member would refuse the option. A new option has the newest unreleased one. */

@@ -4,13 +4,13 @@ import { join } from "node:path";
 import { diskProblems } from "../../api/contract/health.ts";
 import { type MemberDisk, type MemberReport, memberReport } from "../../api/contract/member.ts";
 import { describeProblem } from "../../api/contract/problem.ts";
+import { askMember, type FindMember } from "../../api/server/members.ts";
 import { type Route, route } from "../../api/server/route.ts";
 import type { Logins } from "../../core/machine/ssh/logins.ts";
 import { openDisk } from "../../core/raft/disk.ts";
 import { type Clock, sleep } from "../../util/clock.ts";
 import { describeError } from "../../util/error.ts";
 import type { Config } from "../config.ts";
-import { askMember, type FindMember } from "../serve.ts";
 import { type Notifier, type NotifierOptions, openNotifier, progressFile } from "./notifier.ts";
 
 const REPORT_MS = 5_000;

@@ -123,7 +123,6 @@ declare module "../../core/unit/flotilla.ts" {
 const options: readonly FlotillaOption[] = [
   {
     name: "Address",
-    rank: 60,
     value: "IP[/LENGTH] [INTERFACE]",
     repeat: { per: "address", keysOf: (text) => [parseAddress(text)?.ip ?? text] },
     example: "Address=192.0.2.50/24",
@@ -142,7 +141,6 @@ const options: readonly FlotillaOption[] = [
   },
   {
     name: "AddressHook",
-    rank: 150,
     value: "FILE",
     example: "AddressHook=move-ip.sh",
     format: 10,

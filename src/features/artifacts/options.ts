@@ -1,4 +1,5 @@
 import { hooksOf } from "../../core/feature.ts";
+import { artifactDirectory } from "../../core/lease/paths.ts";
 import type { Attachment } from "../../core/unit/attachment.ts";
 import type { OptionHooks } from "../../core/unit/hooks.ts";
 import {
@@ -63,7 +64,6 @@ export const titleOf = (artifact: Artifact | Bundle): string =>
 export const isUnfitMachine = (error: unknown): error is FlotillaError =>
   error instanceof FlotillaError && ["artifact-architecture", "artifact-no-installer"].includes(error.code);
 
-export const artifactDirectory = "/var/lib/flotilla-artifacts";
 export const checksumFile = "artifact.sha256";
 
 export const artifactPath = ({ hash, name }: Pick<Artifact, "hash" | "name">): string =>
@@ -141,7 +141,6 @@ declare module "../../core/unit/flotilla.ts" {
 const options: readonly FlotillaOption[] = [
   {
     name: "Artifact",
-    rank: 130,
     value: "PATH|URL [sha256:CHECKSUM]",
     example: "Artifact=dist/app.tar.gz, or Artifact=https://example.org/app sha256:CHECKSUM",
     format: 10,

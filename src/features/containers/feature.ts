@@ -30,5 +30,6 @@ export const containers: Feature = {
       guard: guardAfterOperand,
       load: () => import("./commands/exec.ts"),
     },
+    { extends: "data", examples: ["import shop --from m1"], load: () => import("./commands/data.ts") },
   ],
 };

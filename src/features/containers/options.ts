@@ -146,7 +146,6 @@ declare module "../../core/unit/flotilla.ts" {
 const options: readonly FlotillaOption[] = [
   {
     name: "PinnedImage",
-    rank: 135,
     value: "NAME sha256:ID sha256:LAYER... [/VOLUME...]",
     example: "PinnedImage=docker.io/library/nginx:1 sha256:ID sha256:LAYER",
     format: 11,

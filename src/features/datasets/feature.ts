@@ -37,7 +37,6 @@ export const datasets: Feature = {
         "list db.service",
         "accept-loss db.service",
         "import db.service",
-        "import shop --from m1",
         "forget db.service",
         "delete db.service --dry-run",
         "delete db.service m2 /var/lib/db-data",

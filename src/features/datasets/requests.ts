@@ -23,7 +23,6 @@ import { parseUnitName } from "../../core/unit/name.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { isBelow, normalizePath } from "../../core/unit/values.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { instancesOf } from "../replica-sets/options.ts";
 import { noteBeforeDestroy } from "./controller/hooks.ts";
 import { checkPasswords } from "./controller/passwords.ts";
 import {
@@ -61,6 +60,7 @@ import { remedyForUnsaved, savedDirectories } from "./decisions/saved-directorie
 import { isRestored, requiredRestoreUnitOf } from "./decisions/spec.ts";
 import { refuseMissingPassword } from "./options/backup.ts";
 import { archivedBy, derivedNames, isDerived, poolDirectory, type StandbyMethod } from "./options/data.ts";
+import { instancesOf } from "./options/replica-set.ts";
 import type { StateDirectory } from "./options/state-directories.ts";
 import { type DataStorage, derivedUnitsFor } from "./scripts/derived-units.ts";
 import { withEmbeddedPrograms } from "./scripts/supplied-programs.ts";

@@ -4,12 +4,11 @@ import { createServer, isIP, isIPv6, type Socket } from "node:net";
 import { z } from "zod";
 import type { Leading } from "../../api/routes/leading.ts";
 import { createRate } from "../../api/server/caller.ts";
+import { apiOf, askMember, type FindMember } from "../../api/server/members.ts";
 import { type Route, route } from "../../api/server/route.ts";
 import type { Replica } from "../../core/cluster/apply.ts";
 import { formatAddress } from "../../core/raft/address.ts";
 import type { Consensus } from "../../core/raft/consensus.ts";
-import type { Config } from "../../daemon/config.ts";
-import { apiOf, askMember, type FindMember } from "../../daemon/serve.ts";
 import { sleep, systemClock } from "../../util/clock.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import type { Log } from "../../util/log.ts";
@@ -281,9 +280,17 @@ export function parseListen(text: string): { readonly host: string; readonly por
 /** The delay before another attempt to bind an address that is in use. */
 const BIND_RETRY_MS = 10_000;
 
+/** The section `[dns]` of flotillad.toml. */
+interface DnsSettings {
+  readonly listen: string;
+  readonly zone: string;
+  readonly rate: number;
+  readonly resolved: boolean;
+}
+
 /** Starts the DNS server, and retries until its address is free. The member works without it in the meantime. */
 export function keepDns(
-  { listen, zone, rate, resolved }: NonNullable<Config["dns"]>,
+  { listen, zone, rate, resolved }: DnsSettings,
   names: Pick<Names, "find" | "upstreams">,
   { log, answered }: { readonly log: Log; readonly answered: (rcode: number) => void },
 ): void {
@@ -317,7 +324,7 @@ export function keepDns(
 
 /** All members are assumed to serve DNS on the same port. Returns undefined if the machines' resolvers are not to be changed. */
 export function nameServiceOf(
-  dns: Config["dns"],
+  dns: DnsSettings | undefined,
   consensus: Pick<Consensus, "members">,
 ): NameService | undefined {
   if (!dns?.resolved) return undefined;

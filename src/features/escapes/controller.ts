@@ -69,5 +69,5 @@ function watchEscapes(leader: Leader): EscapeWatch {
 }
 
 export const hooks: ControllerHooks = {
-  controllers: [{ rank: 217, name: "escapes", watches: ["units"], create: watchEscapes }],
+  controllers: [{ name: "escapes", watches: ["units"], create: watchEscapes }],
 };

@@ -6,9 +6,9 @@ import type { Situation } from "../../core/leader/decisions/situation.ts";
 import { type Checks, servingStatusOn, startOn } from "../../core/leader/decisions/status.ts";
 import type { ControllerHooks } from "../../core/leader/hooks.ts";
 import type { Leader } from "../../core/leader/leader.ts";
-import { moveGroup, type PlannedMoves } from "../../core/leader/planned-moves.ts";
 import { proposeUntilTaken, resultOf } from "../../core/leader/propose.ts";
 import { createQueue, type Part, type Verdict } from "../../core/leader/queue.ts";
+import { createRecoveryController, type RecoveryController } from "../../core/leader/recovery.ts";
 import type { Crash } from "../../core/machine/systemd/unit-state.ts";
 import type { Seen } from "../../core/reconcile/plan.ts";
 import { definitionOn, type View } from "../../core/schedule/view.ts";
@@ -31,7 +31,6 @@ import {
   isStarting,
   lateHealth,
   pauseLocksOf,
-  type Recovery,
   remedyFor,
   runningPlacement,
   unchecked,
@@ -448,45 +447,6 @@ function createHealthChecks(context: Leader): HealthChecks {
 
 // Recovery
 
-export interface Outlook {
-  /** What will be done about the unit, and when. */
-  readonly pending: string | undefined;
-  /** Why nothing is done about the unit. */
-  readonly problem: string | undefined;
-}
-
-/** Moves and restarts failed or unhealthy units. */
-export interface RecoveryController extends Part {
-  outlook(unit: string): Outlook;
-}
-
-export function createRecoveryController(
-  context: LeaderContext,
-  plannedMoves: PlannedMoves,
-  decide: (now: Situation, unit: string) => Recovery,
-): RecoveryController {
-  const agree = async (command: Parameters<LeaderContext["propose"]>[0]): Promise<unknown> =>
-    resultOf(await context.propose(command));
-  const queue = createQueue(context, {
-    decide: (unit) => decide(context.situation(), unit),
-    perform: async (unit, task) => {
-      if (task.do === "agree") return void (await agree(task.command));
-      const { to, reason } = task;
-      await moveGroup(plannedMoves, { unit, to, reason, isJudged: false }, agree);
-    },
-    onProblem: (unit) => context.observed([unit]),
-  });
-  return {
-    look: queue.look,
-    end: queue.end,
-    outlook: (unit) => {
-      const { task, againMs, note } = decide(context.situation(), unit);
-      const problem = task !== undefined || againMs !== undefined ? queue.problem(unit) : note;
-      return { problem, pending: problem === undefined ? note : undefined };
-    },
-  };
-}
-
 // Crash loops
 
 /** How long a machine may take to search its journal, in milliseconds. */
@@ -772,7 +732,6 @@ declare module "../../core/leader/leader.ts" {
 export const hooks: ControllerHooks = {
   controllers: [
     {
-      rank: 100,
       name: "failures",
       watches: ["units"],
       create: (leader) =>
@@ -780,11 +739,10 @@ export const hooks: ControllerHooks = {
           afterPeers(now, leader, unit, decideFailure(now, unit)),
         ),
     },
-    { rank: 120, name: "healthChecks", watches: ["units"], create: createHealthChecks },
-    { rank: 125, watches: ["units"], create: recordCrashes },
-    { rank: 130, name: "restarts", watches: ["units"], create: createCrashLoopDetector },
+    { name: "healthChecks", watches: ["units"], create: createHealthChecks },
+    { label: "crashes", watches: ["units"], create: recordCrashes },
+    { name: "restarts", watches: ["units"], create: createCrashLoopDetector },
     {
-      rank: 140,
       name: "remedies",
       watches: ["units"],
       create: (leader) =>
@@ -792,6 +750,6 @@ export const hooks: ControllerHooks = {
           afterPeers(now, leader, unit, decideRemedy(now, unit)),
         ),
     },
-    { rank: 230, name: "roles", watches: ["units"], create: createRoles },
+    { name: "roles", watches: ["units"], create: createRoles },
   ],
 };

@@ -116,7 +116,6 @@ const isCommand = (value: string): boolean => /^(\S+\s+)?exec:/.test(value);
 const checkOptions: readonly FlotillaOption[] = [
   {
     name: "HealthCheck",
-    rank: 110,
     value: "tcp:PORT|http:PORT[/PATH]|redis:PORT|exec:COMMAND",
     example:
       "HealthCheck=tcp:6379, HealthCheck=http:8080/ready, HealthCheck=redis:6379 or HealthCheck=exec:/usr/bin/check",
@@ -185,7 +184,6 @@ const globalHint =
 const options: readonly FlotillaOption[] = [
   {
     name: "Role",
-    rank: 80,
     value: "NAME redis:PORT|http:PORT[/PATH]|exec:COMMAND",
     repeat: { per: "role", keysOf: firstWordOf },
     isForPlacement: true,

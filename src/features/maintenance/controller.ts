@@ -15,13 +15,9 @@ import type { View } from "../../core/schedule/view.ts";
 import { movingTo } from "../../core/schedule/wanted.ts";
 import { sleep } from "../../util/clock.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
-import {
-  assignedInGroup,
-  machineOfPrimary,
-  mustLeave,
-  switchingOver,
-} from "../replica-sets/decisions/hooks.ts";
-import { primaryUnitOf } from "../replica-sets/options.ts";
+import { primaryUnitOf } from "../datasets/options/replica-set.ts";
+import { machineOfPrimary } from "../datasets/state/replica-set.ts";
+import { assignedInGroup, mustLeave, switchingOver } from "../replica-sets/decisions/hooks.ts";
 import type { ReplicaSetRecord } from "../replica-sets/state/replica-sets.ts";
 import {
   BUSY_MS_MAX,
@@ -421,7 +417,7 @@ function createRebootLocks(
 
 export const hooks: ControllerHooks = {
   controllers: [
-    { rank: 60, name: "drains", create: createDrains },
-    { rank: 320, name: "reboots", watches: ["machines"], create: createReboots },
+    { name: "drains", create: createDrains },
+    { name: "reboots", watches: ["machines"], create: createReboots },
   ],
 };

@@ -160,7 +160,7 @@ function createUpstreams(leader: Leader): Upstreams {
 }
 
 export const hooks: ControllerHooks = {
-  controllers: [{ rank: 350, name: "upstreams", watches: ["units", "machines"], create: createUpstreams }],
+  controllers: [{ name: "upstreams", watches: ["units", "machines"], create: createUpstreams }],
   awaitedDelivery: ({ upstreams }, step, unit, machine) =>
     (step === "start" ? upstreams.isAwaited : upstreams.isDraining)(unit, machine) ? delivery : undefined,
 };

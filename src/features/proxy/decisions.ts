@@ -5,11 +5,11 @@ import type { Situation } from "../../core/leader/decisions/situation.ts";
 import { type Checks, servingStatusOn, statusOn } from "../../core/leader/decisions/status.ts";
 import { isRunning } from "../../core/reconcile/plan.ts";
 import { isGlobalLoadedOn } from "../../core/schedule/constraint.ts";
+import { firstAnswer } from "../../core/schedule/hooks.ts";
 import { definitionOn, type View } from "../../core/schedule/view.ts";
 import type { FlotillaOptions } from "../../core/unit/flotilla.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { crashLoopOf } from "../health/decisions/health.ts";
 import {
   claimOf,
   isUpstreamOf,
@@ -163,7 +163,8 @@ function readinessWithoutProcess(facts: UpstreamFacts, unit: string, machine: st
     name.endsWith(".socket") && servingStatusOn(facts, name, machine).state === "ready";
   if ([...catalog.wanters(unit)].some(isListening)) return "idle";
   // It may keep crashing because its port is taken.
-  if (crashLoopOf(state, unit, machine)) return "down";
+  if (firstAnswer((hooks) => hooks.healthOf?.(state, facts, unit, machine, false))?.code === "crash-loop")
+    return "down";
   const observed = facts.machines.get(machine)?.units?.of(unit);
   return !observed || isRunning(observed) || observed.isStarting || facts.isWithdrawn(unit, machine)
     ? "interrupted"

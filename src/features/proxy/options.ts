@@ -189,7 +189,6 @@ export const portFor = (
 const options: readonly FlotillaOption[] = [
   {
     name: "Upstream",
-    rank: 140,
     value: "VARIABLE=UNIT[:PORT_NAME]...",
     repeat: { per: "variable", keysOf: namesBefore("=") },
     example: "Upstream=WEB=web@.service:http",

@@ -12,8 +12,8 @@ import { matchesUnit, selectUnit } from "../../cli/units/selection.ts";
 import { formatTimeSpan } from "../../core/unit/values.ts";
 import { inTermsOf, withComposeKeys } from "../containers/decisions/compose/hints.ts";
 import { formatBackup, formatVerified } from "../datasets/commands/backup-age.ts";
+import { templateOfPrimaryUnit } from "../datasets/options/replica-set.ts";
 import type { BackupView } from "../datasets/routes/backup-view.ts";
-import { templateOfPrimaryUnit } from "../replica-sets/options.ts";
 import type { GroupLossView, MachineLossView, ReadyAnswer, WhyAnswer } from "./routes.ts";
 
 /** More reasons of one kind are summarized, because a hundred machines may each report a different amount of free memory. */

@@ -38,8 +38,8 @@ import { projectsAmong } from "../containers/options/compose.ts";
 import { type DataLoss, dataLossesOf, isAcceptableLoss } from "../datasets/decisions/data-loss.ts";
 import { dataRefusals } from "../datasets/decisions/placement.ts";
 import { whyUnchecked } from "../datasets/decisions/replica-checks.ts";
+import { isInSync } from "../datasets/decisions/replica-set.ts";
 import { replicaSetOf } from "../replica-sets/decisions/hooks.ts";
-import { isInSync } from "../replica-sets/decisions/problems.ts";
 import { inspectTargets, type TargetInspections } from "./controller.ts";
 import { type GroupLoss, type Loss, simulateLoss } from "./decisions.ts";
 

@@ -1,5 +1,6 @@
 import { randomBytes } from "node:crypto";
 import type { Decision, RequestCommand } from "../../core/cluster/command.ts";
+import { isSameDefinition } from "../../core/cluster/state.ts";
 import type { LeaderContext } from "../../core/leader/context.ts";
 import type { ControllerHooks } from "../../core/leader/hooks.ts";
 import { resultOf } from "../../core/leader/propose.ts";
@@ -10,7 +11,7 @@ import { parseUnitName } from "../../core/unit/name.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { isDerived } from "../datasets/options/data.ts";
-import { isSame } from "../rollouts/state/revisions.ts";
+import { instancesOf, primaryUnitOf, templateOfPrimaryUnit } from "../datasets/options/replica-set.ts";
 import {
   decideProgress,
   decideReplicaSet,
@@ -29,7 +30,6 @@ import {
   type SetSituation,
 } from "./decisions/instances.ts";
 import { type InstanceStatus, instanceStatusOf } from "./decisions/status.ts";
-import { instancesOf, primaryUnitOf, templateOfPrimaryUnit } from "./options.ts";
 import { type HookReport, type HookVerb, hookCommandOf, primaryUnitsFor } from "./scripts.ts";
 
 /** Calls the hooks of instances, and remembers their reports for as long as the instances run. */
@@ -229,7 +229,7 @@ function decidePrimaryUnits(view: View, template: string): Verdict<RequestComman
   const desired = instances.some((unit) => units.get(unit)?.desired === "launched") ? "launched" : "inactive";
   const isChanged = ({ name, text, hash, attachments: files }: Unit): boolean => {
     const known = units.get(name);
-    return !known || !isSame(known, { text, hash, files });
+    return !known || !isSameDefinition(known, { text, hash, files });
   };
   // The address script of a new release alone is no reason to interrupt an address.
   const isKept = (unit: Unit) =>
@@ -261,7 +261,7 @@ declare module "../../core/leader/leader.ts" {
 }
 
 export const hooks: ControllerHooks = {
-  controllers: [{ rank: 70, name: "replicaSets", watches: ["units"], create: createReplicaSets }],
+  controllers: [{ name: "replicaSets", watches: ["units"], create: createReplicaSets }],
   restartsAfter: ({ replicaSets }, unit) => replicaSets.restartsAfter(unit),
   // A primary unit has no failover target until the election has ended, which can be seconds before its lease expires.
   electsFailoverTarget: (unit) => Boolean(templateOfPrimaryUnit(unit)),

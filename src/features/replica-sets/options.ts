@@ -10,6 +10,7 @@ import { lastOf } from "../../core/unit/parse-context.ts";
 import { oneOf, parseBoolean } from "../../core/unit/values.ts";
 import { type FloatingAddress, readAddresses } from "../addresses/options.ts";
 import { type DataOptions, derivedNames, readReplicatedData } from "../datasets/options/data.ts";
+import { instancesOf, singleServiceOf, templateOfPrimaryUnit } from "../datasets/options/replica-set.ts";
 
 /** The options of an instance of a replica set: three instances of a template, of which the cluster promotes one. */
 interface PrimaryOptions {
@@ -24,21 +25,6 @@ interface PrimaryOptions {
 }
 
 export const builtInHook = "postgresql";
-
-export const instancesOf = (template: string): string[] =>
-  [1, 2, 3].map((number) => template.replace("@.", `@${number}.`));
-
-/** `db.service` for `db@.service`: the single server that the replica set can replace. */
-export const singleServiceOf = (template: string): string => template.replace("@.", ".");
-
-/** The unit that runs beside the primary, and carries its addresses and backups. */
-export const primaryUnitOf = (template: string): string => `flotilla-primary@${singleServiceOf(template)}`;
-
-/** The inverse of `primaryUnitOf`; undefined for any other unit. */
-export const templateOfPrimaryUnit = (unit: string): string | undefined =>
-  unit.startsWith("flotilla-primary@")
-    ? unit.replace(/^flotilla-primary@(.+)\.service$/, "$1@.service")
-    : undefined;
 
 /** Whether a unit's text sets PrimaryHook=, for callers that cannot parse it yet. */
 export const hasPrimaryHook = (text: string): boolean => /^PrimaryHook\s*=\s*\S/m.test(text);
@@ -88,7 +74,6 @@ declare module "../../core/unit/flotilla.ts" {
 const options: readonly FlotillaOption[] = [
   {
     name: "PrimaryHook",
-    rank: 120,
     value: "COMMAND|postgresql",
     example: "PrimaryHook=/usr/local/bin/db-hook",
     format: 9,

@@ -9,6 +9,12 @@ import type { Unit } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { isEligible } from "../artifacts/decisions/delivery.ts";
 import { unlistedAmong } from "../containers/scripts/bridges.ts";
+import {
+  instancesOf,
+  primaryUnitOf,
+  singleServiceOf,
+  templateOfPrimaryUnit,
+} from "../datasets/options/replica-set.ts";
 import { refuseSharedRepositories } from "../datasets/requests.ts";
 import {
   decideReplicaSet,
@@ -20,7 +26,6 @@ import {
 } from "./decisions/election.ts";
 import { primaryReport, reachedPlacement, reportOf, type SetSituation } from "./decisions/instances.ts";
 import { roleOf } from "./decisions/status.ts";
-import { instancesOf, primaryUnitOf, singleServiceOf, templateOfPrimaryUnit } from "./options.ts";
 import { primaryUnitsFor } from "./scripts.ts";
 import type { ReplicaSetRecord } from "./state/replica-sets.ts";
 
@@ -198,4 +203,6 @@ export const hooks: RequestHooks = {
     );
   },
   checkRemoval: refuseDiskRemoval,
+  adoptStaged: (context, { template, machine, snapshot }, key) =>
+    requestElection(context, template, (now) => restoreRequest(now, machine, snapshot), key),
 };

@@ -14,6 +14,7 @@ import { faultsIn } from "../../util/faults.ts";
 import { shellScript } from "../../util/shell-script.ts";
 import { addressUnitsFor } from "../addresses/scripts.ts";
 import { type DataOptions, derivedNames } from "../datasets/options/data.ts";
+import { primaryUnitOf, singleServiceOf } from "../datasets/options/replica-set.ts";
 import { explainBackup } from "../datasets/scripts/backup-errors.ts";
 import {
   assignments,
@@ -24,7 +25,7 @@ import {
 } from "../datasets/scripts/derived-units.ts";
 import { programScripts, programText } from "../datasets/scripts/program.ts";
 import { withEmbeddedPrograms } from "../datasets/scripts/supplied-programs.ts";
-import { builtInHook, primaryUnitOf, singleServiceOf } from "./options.ts";
+import { builtInHook } from "./options.ts";
 import type { FollowMethod } from "./state/succession.ts";
 
 // The contract of PrimaryHook=: docs/reference/primary-hook.md.

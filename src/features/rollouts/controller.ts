@@ -477,7 +477,7 @@ async function stepCommand(
 
 export const hooks: ControllerHooks = {
   controllers: [
-    { rank: 300, name: "rollouts", watches: ["units"], create: createRollouts },
-    { rank: 360, watches: ["units"], create: createVerifier },
+    { name: "rollouts", watches: ["units"], create: createRollouts },
+    { label: "verifier", watches: ["units"], create: createVerifier },
   ],
 };

@@ -18,7 +18,6 @@ function upToAnHour(text: string): number | undefined {
 const options: readonly FlotillaOption[] = [
   {
     name: "MinHealthyTime",
-    rank: 20,
     value: "TIME",
     example: "MinHealthyTime=30s (at most 1h)",
     format: 9,
@@ -30,7 +29,6 @@ const options: readonly FlotillaOption[] = [
   },
   {
     name: "AutoRollback",
-    rank: 20,
     value: "BOOLEAN",
     example: "AutoRollback=no",
     format: 12,

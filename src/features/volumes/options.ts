@@ -149,7 +149,6 @@ declare module "../../core/unit/unit.ts" {
 const options: readonly FlotillaOption[] = [
   {
     name: "Access",
-    rank: 30,
     value: "shared|exclusive|local",
     meaning:
       "For mount units: how the storage may be used. shared: many machines may mount it at once, as with " +

@@ -5,7 +5,7 @@ import { hostname, tmpdir } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { programText, programWithInput } from "../../../src/features/datasets/scripts/program.ts";
-import { resticFunction, resticThroughLogin } from "../../../src/template/filter.ts";
+import { resticFunction, resticThroughLogin } from "../../../src/features/datasets/scripts/transport.ts";
 import { shellScript } from "../../../src/util/shell-script.ts";
 import { missing, skipFileIf, testUnless } from "../../needs.ts";
 import { waitUntil } from "../../tools/rig/process.ts";

@@ -17,8 +17,8 @@ import { parseUnitName } from "../../../core/unit/name.ts";
 import { findShippedDirectory } from "../../../template/find.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { isQuadlet, sourceOfGenerated } from "../../containers/options.ts";
+import { instancesOf } from "../../datasets/options/replica-set.ts";
 import { declaresReplicaSet } from "../../replica-sets/commands/replica-set.ts";
-import { instancesOf } from "../../replica-sets/options.ts";
 import type { DirectorySettings, RenderedSource } from "./settings.ts";
 
 /** The settings file of a directory. */

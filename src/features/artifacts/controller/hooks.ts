@@ -135,13 +135,12 @@ const delivery = "its artifact";
 export const hooks: ControllerHooks = {
   controllers: [
     {
-      rank: 340,
       name: "artifacts",
       watches: ["units", "machines"],
       create: (leader) =>
         createArtifacts(leader, () => queueMicrotask(() => leader.startOrder.look([delivery]))),
     },
-    { rank: 341, name: "uploads", create: createUploads },
+    { name: "uploads", create: createUploads },
   ],
   awaitedDelivery: ({ artifacts }, step, unit, machine) =>
     step === "start" && artifacts.isAwaited(unit, machine) ? delivery : undefined,

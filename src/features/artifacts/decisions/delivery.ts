@@ -1,10 +1,10 @@
 import type { Definition, MachineRecord } from "../../../core/cluster/state.ts";
 import { unmatchedMetadata } from "../../../core/schedule/constraint.ts";
+import { firstAnswer } from "../../../core/schedule/hooks.ts";
 import { definitionOn, parseDefinition, type View } from "../../../core/schedule/view.ts";
 import { wholeText } from "../../../core/unit/attachment.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import type { Rollout } from "../../rollouts/state/hooks.ts";
-import { revisionsOf } from "../../rollouts/state/revisions.ts";
 import { type Artifact, artifactOf, type Bundle, bundlesOf, filesOf, mayUseStore } from "../options.ts";
 import type { StoredArtifact } from "../scripts/store.ts";
 
@@ -99,10 +99,8 @@ const useIn = (name: string, contents: Definition | undefined): ArtifactUse[] =>
 export function usesOfUnit({ state, catalog }: View, name: string): ArtifactUse[] {
   const record = state.units.get(name);
   if (!record) return [];
-  const earlier = revisionsOf(state, record)
-    .filter(({ isPresent, notKept }) => !isPresent && notKept === undefined)
-    .slice(-EARLIER_REVISIONS)
-    .map(({ contents }) => contents);
+  const earlier =
+    firstAnswer((hooks) => hooks.rollbackTargets?.(state, record))?.slice(-EARLIER_REVISIONS) ?? [];
   return [
     ...useOf(catalog.get(name)),
     ...[record.trial?.former, ...earlier].flatMap((one) => useIn(name, one)),

@@ -1,12 +1,7 @@
+import { artifactDirectory } from "../../../core/lease/paths.ts";
 import type { ScriptHooks } from "../../../core/reconcile/hooks.ts";
 import { definitionOn } from "../../../core/schedule/view.ts";
-import {
-  artifactDirectory,
-  artifactOf,
-  artifactPath,
-  mentionsArtifact,
-  withArtifactPath,
-} from "../options.ts";
+import { artifactOf, artifactPath, mentionsArtifact, withArtifactPath } from "../options.ts";
 
 export const hooks: ScriptHooks = {
   extendUnit: (view, record, machine) => {

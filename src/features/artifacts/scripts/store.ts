@@ -1,8 +1,9 @@
+import { artifactDirectory } from "../../../core/lease/paths.ts";
 import type { CommandStatus } from "../../../core/machine/ssh/stream.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { shellScript, withDurableWrites } from "../../../util/shell-script.ts";
 import type { Found } from "../decisions/faults.ts";
-import { type Artifact, artifactDirectory } from "../options.ts";
+import type { Artifact } from "../options.ts";
 
 /** An artifact on one machine. */
 export interface StoredArtifact {

@@ -19,11 +19,11 @@ import { expectGoal } from "../../../cli/units/wait.ts";
 import { formatSize } from "../../../core/unit/values.ts";
 import { systemClock } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
-import { awaitInstances, findReplicaSet, type NamedSet } from "../../replica-sets/commands/replica-set.ts";
-import { isInSync } from "../../replica-sets/decisions/problems.ts";
+import { isInSync } from "../decisions/replica-set.ts";
 import { chooseSnapshot } from "../decisions/restore.ts";
 import type { BackupAnswer, BackupRequest, RestoreIntoAnswer, RestoreIntoRequest } from "../routes/backup.ts";
 import { formatVerified } from "./backup-age.ts";
+import { awaitInstances, findReplicaSet, type NamedSet } from "./replica-set.ts";
 
 export const requestBackup = (client: Client, body: BodyOf<"POST /v1/backups">) =>
   client.call("POST /v1/backups", { body, heldMs: 1000 * (body.limitS ?? 600) });

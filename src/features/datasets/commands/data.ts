@@ -109,16 +109,12 @@ async function acceptLoss(given: string, options: Options & WaitOptions, command
   await tellOnInterrupt(`the start of ${name} continues in the background`, started);
 }
 
-async function importData(
+export async function importData(
   given: string,
-  options: Options & WaitOptions & { readonly from?: string },
+  options: Options & WaitOptions,
   command: Command,
 ): Promise<void> {
   const session = await openSession(command);
-  if (options.from !== undefined) {
-    const { importProject } = await import("../../containers/commands/compose-import.ts");
-    return importProject(session, given, command.optsWithGlobals());
-  }
   const { name, directories } = await fetchDataset(session, given);
   // After a failed import, the newest data are also listed at their former place.
   const candidates = directories.filter(({ role }) => role === "newest");
@@ -263,9 +259,6 @@ export function define(command: Command): void {
     change(
       "import",
       "move the data of a service into the pool, or import those of a Compose project; it is down meanwhile",
-    ).option(
-      "--from <machine[:directory]>",
-      "copy the data of a stopped Docker Compose project on this machine; <unit> is the project's directory, as for apply",
     ),
   ).action(importData);
   change("forget", "remove the record of a dataset and keep its files").action(forget);

@@ -6,10 +6,10 @@ import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { ControllerHooks } from "../../../core/leader/hooks.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import { agreeOn, createQueue, type Part } from "../../../core/leader/queue.ts";
+import { createRecoveryController, type RecoveryController } from "../../../core/leader/recovery.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { createRecoveryController, type RecoveryController } from "../../health/controller.ts";
-import { decideDataReturn } from "../../health/decisions/health.ts";
+import { decideDataReturn } from "../decisions/placement.ts";
 import { decideReplicaCheck, type ReplicaTask, replicaLocationOf } from "../decisions/replica-checks.ts";
 import {
   type Cleanup,
@@ -379,18 +379,17 @@ declare module "../../../core/leader/leader.ts" {
 
 export const hooks: ControllerHooks = {
   controllers: [
-    { rank: 200, watches: ["units"], create: followBackups },
-    { rank: 215, name: "snapshotCosts", watches: ["units"], create: followSnapshotCosts },
-    { rank: 216, name: "walArchives", watches: ["units"], create: followWalArchives },
-    { rank: 220, watches: ["units", "machines"], create: followStandbys },
-    { rank: 250, watches: ["units"], create: createDataWatch },
+    { label: "backups", watches: ["units"], create: followBackups },
+    { name: "snapshotCosts", watches: ["units"], create: followSnapshotCosts },
+    { name: "walArchives", watches: ["units"], create: followWalArchives },
+    { label: "standbys", watches: ["units", "machines"], create: followStandbys },
+    { label: "dataWatch", watches: ["units"], create: createDataWatch },
     {
-      rank: 270,
       name: "dataReturn",
       watches: ["units"],
       create: (leader) => createRecoveryController(leader, leader.plannedMoves, decideDataReturn),
     },
-    { rank: 310, watches: ["units", "machines"], create: createDatasets },
+    { label: "datasets", watches: ["units", "machines"], create: createDatasets },
   ],
   prepareMove: secureData,
 };

@@ -1,8 +1,10 @@
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
+import type { Recovery } from "../../../core/leader/decisions/recovery.ts";
+import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import { type Refusal, reasonToLeave, refusals } from "../../../core/schedule/constraint.ts";
 import type { View } from "../../../core/schedule/view.ts";
-import { isWanted } from "../../../core/schedule/wanted.ts";
+import { isWanted, movingTo } from "../../../core/schedule/wanted.ts";
 import { formatTimeSpan } from "../../../core/unit/values.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { departureOf, isLossAccepted, unsavedMs } from "../state/dataset.ts";
@@ -148,4 +150,15 @@ export function refuseLosses(losses: readonly PlannedLoss[], hint: string = move
   if (losses.length === 0) return;
   const reasons = losses.map(({ reason }) => reason).join("; ");
   throw new FlotillaError("data-loss", `${reasons}; nothing was stopped`, { hint });
+}
+
+/** Moves a unit that cannot start without its newest data to the machine that has them, once that machine is back. */
+export function decideDataReturn({ view, machines }: Situation, unit: string): Recovery {
+  const here = view.state.placements.get(unit)?.machine;
+  const there = view.state.newestData.get(unit)?.machine;
+  if (here === undefined || there === undefined || here === there) return {};
+  if (machines.get(here)?.unitProblemCode(unit) !== "data-elsewhere") return {};
+  const isBack = view.state.machines.get(there)?.status === "up" && machines.get(there)?.phase === "ready";
+  if (!isBack || movingTo(view, unit) !== undefined) return {};
+  return { task: { do: "move", to: there, reason: "the machine with its latest data is available again" } };
 }

@@ -61,7 +61,6 @@ const isOff = (values: readonly string[]): boolean => parseBoolean(values.at(-1)
 const dataOptions: readonly FlotillaOption[] = [
   {
     name: "Data",
-    rank: 50,
     value: "DIRECTORY",
     repeat: "adds",
     example: "Data=/var/lib/app",
@@ -225,7 +224,6 @@ const options: readonly FlotillaOption[] = [
   },
   {
     name: "Restore",
-    rank: 90,
     value: "UNIT",
     example: "Restore=app-redis.service",
     meaning:

@@ -1,3 +1,4 @@
+import { artifactDirectory } from "../../../core/lease/paths.ts";
 import { expandSpecifiers } from "../../../core/unit/name.ts";
 import {
   assignmentsIn,
@@ -8,8 +9,7 @@ import {
 } from "../../../core/unit/parse-context.ts";
 import { commandAt } from "../../../core/unit/side-effects.ts";
 import { isBelow, normalizePath, splitWords } from "../../../core/unit/values.ts";
-import { artifactDirectory } from "../../artifacts/options.ts";
-import { LOCATION_KEY, machinePathOf, parseLocation } from "../../containers/options/location.ts";
+import { LOCATION_KEY, machinePathOf, parseLocation } from "./location.ts";
 
 // Finds the directories in which a service keeps state, from its unit options and its command lines. These include the command
 // lines of podman, docker and nerdctl, into which Quadlet files are converted.

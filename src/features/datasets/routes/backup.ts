@@ -3,12 +3,13 @@ import { machineRef, type Of, unitName } from "../../../api/contract/common.ts";
 import { confirmed, type Leading, machineRefOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import { viewBackup } from "../../../api/views/unit.ts";
+import { hooksOf } from "../../../core/feature.ts";
 import { supports } from "../../../core/format.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
+import type { RequestContext } from "../../../core/leader/requests/requests.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { requestElection, restoreRequest } from "../../replica-sets/requests.ts";
 import { recordVerification } from "../controller/hooks.ts";
 import { locateSnapshot } from "../controller/pins.ts";
 import { checkRestoreInto, chooseSnapshot, mountsNeededBy, restoreTargetOf } from "../decisions/restore.ts";
@@ -160,10 +161,9 @@ export const backupRoutes = [
           const wanted = { snapshot: found.id, time: body.time };
           if (restore === undefined) {
             await perform({ do: "stage", ...wanted });
-            await requestElection(
+            await adoptStaged(
               leading.requests,
-              unit,
-              (now) => restoreRequest(now, home.id, found.id),
+              { template: unit, machine: home.id, snapshot: found.id },
               key,
             );
           } else {
@@ -224,7 +224,7 @@ export const backupRoutes = [
       }
       const origin = (await machineRequests.backup(home, by, { do: body.do, ...target }, limitS)).trim();
       if (body.do === "swap" && leader.view.state.replicaSets.has(unit))
-        await requestElection(requests, unit, (now) => restoreRequest(now, home.id, origin), key);
+        await adoptStaged(requests, { template: unit, machine: home.id, snapshot: origin }, key);
       if (body.do === "keep" && supports(leader.view.state, "datasets")) {
         const event = { kind: "data-rewound", unit, machine: home.id, snapshot: origin } as const;
         resultOf(await leader.propose(event, `restored/${unit}/${attempt}`));
@@ -233,6 +233,20 @@ export const backupRoutes = [
     },
   }),
 ];
+
+/** A snapshot that is ready beside the directory of a replica set's instance. */
+type StagedSnapshot = Readonly<Record<"template" | "machine" | "snapshot", string>>;
+
+declare module "../../../core/leader/requests/hooks.ts" {
+  interface RequestHooks {
+    /** Replaces the data of a replica set by the snapshot. */
+    adoptStaged?(context: RequestContext, staged: StagedSnapshot, key: string): Promise<void>;
+  }
+}
+
+async function adoptStaged(context: RequestContext, staged: StagedSnapshot, key: string): Promise<void> {
+  for (const hooks of hooksOf("requests")) await hooks.adoptStaged?.(context, staged, key);
+}
 
 /** What a verification has checked, from its lines `checked: ...`. */
 const checksIn = (output: string): string[] => [...new Set(output.match(/(?<=^checked: ).+/gm))];

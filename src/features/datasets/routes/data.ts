@@ -15,12 +15,12 @@ import type { Leader } from "../../../core/leader/leader.ts";
 import { submitUnits } from "../../../core/leader/requests/submit.ts";
 import { formatSize } from "../../../core/unit/values.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
-import { instancesOf } from "../../replica-sets/options.ts";
 import { linkTo } from "../controller/hooks.ts";
 import { maxDataLossMs } from "../decisions/data-loss.ts";
 import { type Dataset, isInPool, roleOf, userOf } from "../decisions/layout.ts";
 import { whyWaiting } from "../decisions/placement.ts";
 import { poolDirectory } from "../options/data.ts";
+import { instancesOf } from "../options/replica-set.ts";
 import { acceptDataLoss, datasetOf, forgetDataset, recordImport } from "../requests.ts";
 
 const dataDirectory = z.strictObject({

@@ -1,11 +1,12 @@
 import { type GivenFile, parseUnitWith, type Unit } from "../../../core/unit/unit.ts";
 import { parentPath } from "../../../core/unit/values.ts";
-import { quote, quoteExec, resticFunction, resticThroughLogin } from "../../../template/filter.ts";
+import { quote, quoteExec } from "../../../template/filter.ts";
 import { REPLICA_PASSWORD } from "../decisions/replica-checks.ts";
 import { type DataOptions, derivedNames, type StandbyMethod } from "../options/data.ts";
 import { dataKinds } from "../options/kinds.ts";
 import type { DatasetPaths } from "../state/dataset.ts";
 import { BTRFS_SCRIPT, programInput } from "./supplied-programs.ts";
+import { resticFunction, resticThroughLogin } from "./transport.ts";
 
 /** What the leader chooses for a service's data when the service is submitted. */
 export interface DataStorage {

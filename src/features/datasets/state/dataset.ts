@@ -5,8 +5,8 @@ import type { Answer, ClusterState, Placement } from "../../../core/cluster/stat
 import { supports } from "../../../core/format.ts";
 import type { Proof } from "../../../core/lease/proof.ts";
 import type { KeyPair } from "../../../core/machine/ssh/keys.ts";
-import { forgetReplicaSet } from "../../replica-sets/state/replica-sets.ts";
 import type { BackupSucceeded } from "./backups.ts";
+import { forgetReplicaSet } from "./replica-set.ts";
 
 // A dataset is the data of one service. Its record is the service's entry in `newestData`, which outlives the service
 // from format 7 on. This file holds the changes to that record; ../decisions/ holds the rules that read it.

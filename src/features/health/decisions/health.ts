@@ -1,7 +1,8 @@
-import type { Decision, Held, RequestCommand } from "../../../core/cluster/command.ts";
+import type { Decision, Held } from "../../../core/cluster/command.ts";
 import type { Failure } from "../../../core/cluster/failures.ts";
 import type { ClusterState, Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
+import type { Recovery } from "../../../core/leader/decisions/recovery.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import { startingPeer } from "../../../core/leader/decisions/slow-starts.ts";
 import { type Checks, servingStatusOn, statusOn } from "../../../core/leader/decisions/status.ts";
@@ -246,16 +247,6 @@ export function checkOf({ healthChecks }: Checks, unit: string, machine?: string
 
 // Recovery
 
-/** The action for a failed or unhealthy unit. `note` describes it to the user. */
-export interface Recovery extends Verdict<RecoveryTask> {
-  readonly note?: string | undefined;
-}
-
-type RecoveryTask =
-  | { readonly do: "agree"; readonly command: Decision | RequestCommand }
-  /** Without `to` the scheduler chooses the machine. */
-  | { readonly do: "move"; readonly to?: string; readonly reason: string };
-
 /** Delays before a failed unit is moved or restarted, in milliseconds: the first one, doubled each time up to the second one. */
 const DELAY_MS_FIRST = 1_000;
 const DELAY_MS_MAX = 300_000;
@@ -391,15 +382,4 @@ function restartOf(view: View, { unit, machine, bootId }: Placement) {
   });
   const held = { machine, bootId, units };
   return { kind: "renew-generation", held, reason: `${unit} was unhealthy` } as const;
-}
-
-/** Moves a unit that cannot start without its newest data to the machine that has them, once that machine is back. */
-export function decideDataReturn({ view, machines }: Situation, unit: string): Recovery {
-  const here = view.state.placements.get(unit)?.machine;
-  const there = view.state.newestData.get(unit)?.machine;
-  if (here === undefined || there === undefined || here === there) return {};
-  if (machines.get(here)?.unitProblemCode(unit) !== "data-elsewhere") return {};
-  const isBack = view.state.machines.get(there)?.status === "up" && machines.get(there)?.phase === "ready";
-  if (!isBack || movingTo(view, unit) !== undefined) return {};
-  return { task: { do: "move", to: there, reason: "the machine with its latest data is available again" } };
 }

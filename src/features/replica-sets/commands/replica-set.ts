@@ -1,27 +1,13 @@
-import type { Client } from "../../../api/client/client.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
-import { parseUnitArgument, type UnitArgument } from "../../../cli/arguments/unit-args.ts";
+import type { UnitArgument } from "../../../cli/arguments/unit-args.ts";
 import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { readText } from "../../../cli/units/local-unit.ts";
 import type { Candidate } from "../../../cli/units/resolve.ts";
-import { expectGoal } from "../../../cli/units/wait.ts";
-import { locateFindings, replicaSetsIn } from "../decisions/problems.ts";
-import { hasPrimaryHook, instancesOf } from "../options.ts";
-
-export interface NamedSet {
-  readonly template: string;
-  readonly instances: readonly UnitView[];
-}
-
-/** The replica set that `db`, `db.service`, `db@.service` or an instance names; undefined if there is none. */
-export async function findReplicaSet(client: Client, given: string): Promise<NamedSet | undefined> {
-  const template = parseUnitArgument(given).name.replace(/(@[^@]*)?\.service$/, "@.service");
-  if (!/^[\w.-]+@\.service$/.test(template)) return undefined;
-  const { units } = await client.units({ names: instancesOf(template) });
-  const instances = replicaSetsIn(units).get(template);
-  return instances && { template, instances };
-}
+import { replicaSetsIn } from "../../datasets/decisions/replica-set.ts";
+import { instancesOf } from "../../datasets/options/replica-set.ts";
+import { locateFindings } from "../decisions/problems.ts";
+import { hasPrimaryHook } from "../options.ts";
 
 /** Whether this is the file of a template whose three instances form a replica set. */
 export const declaresReplicaSet = (name: string, text: string | undefined): boolean =>
@@ -63,14 +49,4 @@ export async function tellFindings({ client }: Session, units: readonly Candidat
   if (names.length === 0) return;
   for (const instances of replicaSetsIn((await client.units({ names })).units).values())
     for (const line of describeFindings(instances)) tell(line);
-}
-
-/** Waits until these instances are in sync. */
-export async function awaitInstances(
-  session: Session,
-  names: readonly string[],
-  timeoutMs: number,
-): Promise<void> {
-  const wait = { names, goal: "launched", timeoutMs, isPatient: false } as const;
-  await expectGoal(session, wait);
 }

@@ -13,8 +13,9 @@ import { print, printJson, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { knownUnits } from "../../../cli/units/selection.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { isInSync } from "../decisions/problems.ts";
-import { awaitInstances, describeFindings, findReplicaSet, type NamedSet } from "./replica-set.ts";
+import { awaitInstances, findReplicaSet, type NamedSet } from "../../datasets/commands/replica-set.ts";
+import { isInSync } from "../../datasets/decisions/replica-set.ts";
+import { describeFindings } from "./replica-set.ts";
 
 /** A switchover waits for a checkpoint of the primary. */
 const checkpointMs = 60_000;

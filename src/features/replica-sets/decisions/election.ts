@@ -20,7 +20,7 @@ import type { Verdict } from "../../../core/leader/queue.ts";
 import { waitFor } from "../../../core/lease/bound.ts";
 import { isRunning } from "../../../core/reconcile/plan.ts";
 import { failoverDelayMs } from "../../../core/schedule/exclusive.ts";
-import { instancesOf, singleServiceOf } from "../options.ts";
+import { instancesOf, singleServiceOf } from "../../datasets/options/replica-set.ts";
 import type { ElectionRequest, ReplicaSetRecord } from "../state/replica-sets.ts";
 import {
   epochOfLog,

@@ -2,13 +2,13 @@ import { groupFilter } from "../../../core/schedule/catalog.ts";
 import type { DecisionHooks } from "../../../core/schedule/hooks.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import {
-  hasPrimaryHook,
   instancesOf,
   primaryUnitOf,
   singleServiceOf,
   templateOfPrimaryUnit,
-} from "../options.ts";
-import type { ReplicaSetRecord } from "../state/replica-sets.ts";
+} from "../../datasets/options/replica-set.ts";
+import { machineOfPrimary } from "../../datasets/state/replica-set.ts";
+import { hasPrimaryHook } from "../options.ts";
 
 /** The template of the replica set that has this instance or primary unit. */
 export const replicaSetOf = ({ catalog }: Pick<View, "catalog">, unit: string): string | undefined =>
@@ -18,9 +18,6 @@ export const replicaSetOf = ({ catalog }: Pick<View, "catalog">, unit: string): 
 export const assignedInGroup = groupFilter(
   ({ name, flotilla }) => flotilla.primary !== undefined || templateOfPrimaryUnit(name) !== undefined,
 );
-
-export const machineOfPrimary = (set: ReplicaSetRecord | undefined): string | undefined =>
-  set?.seats[set.primary ?? ""]?.machine;
 
 /** The only machine on which an instance or a primary unit may be placed; undefined if that is open, or it is another unit. */
 export function assignedMachineOf(view: View, unit: string): string | undefined {

@@ -2,7 +2,7 @@ import type { Placement } from "../../../core/cluster/state.ts";
 import { isUnobserved, type Situation } from "../../../core/leader/decisions/situation.ts";
 import { keepsRunning } from "../../../core/reconcile/plan.ts";
 import { wantedOn } from "../../../core/reconcile/wanted.ts";
-import { instancesOf } from "../options.ts";
+import { instancesOf } from "../../datasets/options/replica-set.ts";
 import type { HookReport, HookVerb } from "../scripts.ts";
 import type { ReplicaSetRecord } from "../state/replica-sets.ts";
 import { hasRegressed, isInHistory } from "../state/succession.ts";

@@ -1,7 +1,8 @@
 import { type ApplyContext, decision, done, refused } from "../../../core/cluster/command.ts";
 import { startAgain } from "../../../core/cluster/placements.ts";
 import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
-import { instancesOf, primaryUnitOf, singleServiceOf } from "../options.ts";
+import { singleServiceOf } from "../../datasets/options/replica-set.ts";
+import { storeReplicaSet } from "../../datasets/state/replica-set.ts";
 import {
   type Branch,
   epochOfLog,
@@ -86,17 +87,6 @@ export const replicaSetCommands = {
 const outdated = (template: string): Answer =>
   refused("stale-decision", `the replica set ${template} has changed in the meantime`);
 
-function store(
-  { state, changes }: ApplyContext,
-  template: string,
-  set: ReplicaSetRecord | undefined,
-): Answer {
-  if (set) state.replicaSets.set(template, set);
-  else state.replicaSets.delete(template);
-  for (const unit of [...instancesOf(template), primaryUnitOf(template)]) changes.units.add(unit);
-  return done();
-}
-
 const withoutPrimary = {
   phase: "new",
   primary: null,
@@ -132,7 +122,7 @@ function assignDisk(
   if (!seat.isJoining) ctx.tell({ kind: "standby-joined", ...about });
   else if (before && !isSameDisk) ctx.tell({ kind: "standby-replaced", ...about, isNewDisk: true });
   else if (before?.reached) ctx.tell({ kind: "standby-replaced", ...about, isNewDisk: false });
-  return store(ctx, template, { ...set, directory, seats: { ...set.seats, [unit]: seat } });
+  return storeReplicaSet(ctx, template, { ...set, directory, seats: { ...set.seats, [unit]: seat } });
 }
 
 interface Elect {
@@ -159,7 +149,7 @@ function elect(ctx: ApplyContext, { template, after, promised, request }: Elect)
     template,
     reason: request.reason,
   });
-  return store(ctx, template, { ...set, phase: "sealing", epoch: state.generation, election });
+  return storeReplicaSet(ctx, template, { ...set, phase: "sealing", epoch: state.generation, election });
 }
 
 /** The branch that `unit` begins; undefined if the rules of succession do not allow it. */
@@ -202,7 +192,7 @@ function choose(ctx: ApplyContext, { template, epoch, unit, logs }: Choose): Ans
   // The directories of the single server now belong to the instances, and must not be cleaned up as superseded.
   if (seed) newestData.delete(singleServiceOf(template));
   if (branch.isLossy) ctx.tell({ kind: "primary-forced", unit });
-  return store(ctx, template, {
+  return storeReplicaSet(ctx, template, {
     ...set,
     ...(seed && { data: seed.data, secret: seed.secret }),
     phase: "promoting",
@@ -222,7 +212,12 @@ function notePromoted(ctx: ApplyContext, { template, epoch }: { template: string
   if (seed?.from === "staged") ctx.tell({ kind: "data-rewound", unit, template });
   const kind = target === undefined ? "failed-over" : "promoted";
   ctx.tell({ kind, unit, machine, reason });
-  return store(ctx, template, { ...set, phase: "active", isLeased: exclusive, election: undefined });
+  return storeReplicaSet(ctx, template, {
+    ...set,
+    phase: "active",
+    isLeased: exclusive,
+    election: undefined,
+  });
 }
 
 interface Progress {
@@ -244,7 +239,7 @@ function noteProgress(ctx: ApplyContext, { template, epoch, timeline, disks }: P
   const branches = set.branches.map((branch) =>
     branch.epoch === epoch && timeline !== undefined ? { timeline, ...branch } : branch,
   );
-  return store(ctx, template, { ...set, seats: Object.fromEntries(seats), branches });
+  return storeReplicaSet(ctx, template, { ...set, seats: Object.fromEntries(seats), branches });
 }
 
 function noteRebuilding(
@@ -253,11 +248,6 @@ function noteRebuilding(
 ): Answer {
   ctx.tell({ kind: "standby-rebuilding", unit, method });
   return done();
-}
-
-export function forgetReplicaSet(ctx: ApplyContext, template: string): Answer {
-  ctx.tell({ kind: "data-forgotten", template });
-  return store(ctx, template, undefined);
 }
 
 /** A snapshot of the cluster does not show which instance was promoted after it was saved, so a person must choose. */

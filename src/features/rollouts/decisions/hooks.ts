@@ -1,4 +1,5 @@
 import type { Definition, UnitRecord } from "../../../core/cluster/state.ts";
+import { isSameDefinition } from "../../../core/cluster/state.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import { statusOn } from "../../../core/leader/decisions/status.ts";
 import type { DecisionHooks } from "../../../core/schedule/hooks.ts";
@@ -7,7 +8,7 @@ import { parseUnitName } from "../../../core/unit/name.ts";
 import { holdsMs, isFailure, type UnitStatus } from "../../../core/unit/status.ts";
 import { isPart } from "../../../core/unit/unit.ts";
 import { isRestart, type Rollout, type RolloutProgress, type RolloutStep } from "../state/hooks.ts";
-import { isSame } from "../state/revisions.ts";
+import { revisionsOf } from "../state/revisions.ts";
 
 /*
  * The state machine of a rollout.
@@ -212,7 +213,7 @@ export function minHealthyMsOfRequest(view: View, records: readonly UnitRecord[]
     const { template } = parseUnitName(record.name);
     if (template === undefined || isPart(record.name)) return false;
     return !accepted.some(
-      (other) => parseUnitName(other.name).template === template && isSame(other, record),
+      (other) => parseUnitName(other.name).template === template && isSameDefinition(other, record),
     );
   };
   return Math.max(...records.map((record) => minHealthyMsOf(view, record.name, isCanary(record))));
@@ -255,7 +256,7 @@ function changeOf(
 
 function hasDefinition({ state }: View, unit: string, definition: Definition | undefined): boolean {
   const record = state.units.get(unit);
-  return record && definition ? isSame(record, definition) : false;
+  return record && definition ? isSameDefinition(record, definition) : false;
 }
 
 /** The definition that a unit gets in its step. A unit that another command has changed or destroyed is left alone. */
@@ -288,6 +289,10 @@ function isLaterFailure(now: Pick<Situation, "view" | "machines">, job: string, 
 
 export const hooks: DecisionHooks = {
   isUnverified: ({ trial }) => trial !== undefined,
+  rollbackTargets: (state, record) =>
+    revisionsOf(state, record)
+      .filter(({ isPresent, notKept }) => !isPresent && notKept === undefined)
+      .map(({ contents }) => contents),
   // During its rollout, a global unit keeps its previous record on the machines that have not been reached.
   recordOn: ({ units, heldBack }, unit, machine) => {
     const held = heldBack.get(unit);

@@ -1,4 +1,5 @@
 import type { ClusterState, Definition } from "../../../core/cluster/state.ts";
+import { isSameDefinition } from "../../../core/cluster/state.ts";
 import { closureOf } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
@@ -10,7 +11,7 @@ import { isDerived } from "../../datasets/options/data.ts";
 import type { PinnedSnapshot } from "../../datasets/state/pins.ts";
 import { isUnderWay } from "../state/hooks.ts";
 import { hasRestorePoint, pointsOf, type RecordedUnit, type RestorePoint } from "../state/restore-points.ts";
-import { isSame, keyOf, revisionNotFound, revisionsOf } from "../state/revisions.ts";
+import { keyOf, revisionNotFound, revisionsOf } from "../state/revisions.ts";
 
 /** A unit that a release adds or changes. The cluster does not have its new definition yet. */
 export interface ReleasedUnit {
@@ -124,7 +125,7 @@ export function planDataRollback(
     if (!own && !template) continue;
     // An instance that was added since follows its template.
     const former = state.formerContents.get(own?.contents ?? template?.contents ?? "");
-    if (former && !isSame(former, record)) definitions.set(name, former);
+    if (former && !isSameDefinition(former, record)) definitions.set(name, former);
     if (record.desired !== "launched") continue;
     stop.add(name);
     if (!former) added.push(name);

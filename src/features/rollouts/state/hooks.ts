@@ -11,6 +11,7 @@ import { forgetFailures } from "../../../core/cluster/failures.ts";
 import type { StateHooks, UnitSubmission } from "../../../core/cluster/hooks.ts";
 import { startAgain } from "../../../core/cluster/placements.ts";
 import type { Answer, ClusterState, Definition, Desired, UnitRecord } from "../../../core/cluster/state.ts";
+import { isSameDefinition } from "../../../core/cluster/state.ts";
 import { type SetDesired, type Submit, setDesired, submit } from "../../../core/cluster/units.ts";
 import { supports } from "../../../core/format.ts";
 import { hasPrimaryHook } from "../../replica-sets/options.ts";
@@ -19,7 +20,6 @@ import {
   type FormerRevision,
   forgetRevisions,
   formerRevision,
-  isSame,
   newRevision,
   type Revision,
   type SharedDefinition,
@@ -106,7 +106,7 @@ function submitRevisions(ctx: ApplyContext, { onTrial = [] }: Submit): UnitSubmi
 function verificationOf(known: UnitRecord, given: Definition, since: number): Verification | undefined {
   const { text, hash, files } = known;
   const former = known.trial?.former ?? { text, hash, ...(files === undefined ? {} : { files }) };
-  return isSame(former, given) ? undefined : { since, former };
+  return isSameDefinition(former, given) ? undefined : { since, former };
 }
 
 /** The generation of the start with the accepted definition, or undefined if another start is due. */

@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import type { ApplyContext } from "../../../core/cluster/command.ts";
 import { earlierTexts } from "../../../core/cluster/hooks.ts";
 import type { ClusterState, Definition, Desired, UnitRecord } from "../../../core/cluster/state.ts";
+import { isSameDefinition } from "../../../core/cluster/state.ts";
 import { FlotillaError } from "../../../util/error.ts";
 
 /** The maximum number of revisions of one unit, including the current one. */
@@ -35,9 +36,6 @@ export interface SharedDefinition extends Definition {
 
 /** The limit for all earlier definitions together. They are part of every snapshot, which is written in one piece. */
 export const FORMER_CHARACTERS_MAX = 4_000_000;
-
-export const isSame = (one: Definition, other: Definition): boolean =>
-  one.text === other.text && JSON.stringify(one.files ?? []) === JSON.stringify(other.files ?? []);
 
 /** The key depends on secrets, so it is never shown. */
 export const keyOf = ({ text, files = [] }: Pick<Definition, "text" | "files">): string =>
@@ -141,7 +139,7 @@ export function forgetRevisions(state: ClusterState, unit: string): void {
 
 /** Removes and returns the earlier revision with this definition, which is becoming current again. */
 function removeMatching(state: ClusterState, unit: string, contents: Definition): FormerRevision | undefined {
-  const found = formerOf(state, unit).find((one) => isSame(definitionOf(state, one), contents));
+  const found = formerOf(state, unit).find((one) => isSameDefinition(definitionOf(state, one), contents));
   if (found) drop(state, unit, found);
   return found;
 }

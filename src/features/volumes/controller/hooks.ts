@@ -11,8 +11,8 @@ declare module "../../../core/leader/leader.ts" {
 
 export const hooks: ControllerHooks = {
   controllers: [
-    { rank: 210, name: "copies", watches: ["units"], create: createCopyWatch },
-    { rank: 260, name: "storages", watches: ["units"], create: createStorageWatch },
-    { rank: 370, watches: ["units"], create: createVolumes },
+    { name: "copies", watches: ["units"], create: createCopyWatch },
+    { name: "storages", watches: ["units"], create: createStorageWatch },
+    { label: "volumes", watches: ["units"], create: createVolumes },
   ],
 };

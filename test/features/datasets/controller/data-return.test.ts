@@ -3,8 +3,8 @@ import * as assert from "uvu/assert";
 import { placementNumberOf } from "../../../../src/core/cluster/placement-history.ts";
 import type { Placement } from "../../../../src/core/cluster/state.ts";
 import type { MachineController } from "../../../../src/core/leader/machines/controller.ts";
-import { createRecoveryController } from "../../../../src/features/health/controller.ts";
-import { decideDataReturn } from "../../../../src/features/health/decisions/health.ts";
+import { createRecoveryController } from "../../../../src/core/leader/recovery.ts";
+import { decideDataReturn } from "../../../../src/features/datasets/decisions/placement.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
 import { testContext } from "../../../core/leader/test-context.ts";
 

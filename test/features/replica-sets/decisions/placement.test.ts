@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { schedule } from "../../../../src/core/schedule/schedule.ts";
 import { createView } from "../../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
-import { instancesOf } from "../../../../src/features/replica-sets/options.ts";
+import { instancesOf } from "../../../../src/features/datasets/options/replica-set.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
 
 function scene(...machines) {

@@ -256,7 +256,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "data-not-followed": ofScene(
     "data-return",
     edit("a unit that waits for its data goes to the machine that has them", /stuck: keep.service/, [
-      "features/health/decisions/health.ts",
+      "features/datasets/decisions/placement.ts",
       "if (!isBack || movingTo(view, unit) !== undefined) return {};",
       "if (isBack) return {};",
     ]),

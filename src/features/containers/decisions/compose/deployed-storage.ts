@@ -1,5 +1,5 @@
+import { LOCATION_KEY, type Location, parseLocation } from "../../../datasets/options/location.ts";
 import { membershipOf } from "../../options/compose.ts";
-import { LOCATION_KEY, type Location, parseLocation } from "../../options/location.ts";
 
 /** What a unit of a project in the cluster mounts. */
 export interface DeployedStorage {

@@ -1,7 +1,7 @@
 import { isBelow } from "../../../../core/unit/values.ts";
+import { type Location, machinePathOf, type Policy, policies } from "../../../datasets/options/location.ts";
 import { mayHoldState } from "../../../datasets/options/state-directories.ts";
 import { dataDirectoryOf } from "../../options/compose.ts";
-import { type Location, machinePathOf, type Policy, policies } from "../../options/location.ts";
 import type { StorageSurvey } from "../../routes/storage.ts";
 import { type DeployedStorage, mountPointsIn, readDeployedStorage } from "./deployed-storage.ts";
 import type { Project } from "./load.ts";

@@ -1,6 +1,6 @@
 import { posix } from "node:path";
 import { isBelow } from "../../../../core/unit/values.ts";
-import type { Location } from "../../options/location.ts";
+import type { Location } from "../../../datasets/options/location.ts";
 import { attempt, type Entry, type Project } from "./load.ts";
 import { modeOf } from "./scalars.ts";
 import { type Form, forms, type Value } from "./values.ts";

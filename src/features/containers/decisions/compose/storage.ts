@@ -1,8 +1,13 @@
 import { createHash } from "node:crypto";
 import { posix } from "node:path";
 import { pauseLockOf } from "../../../datasets/options/data.ts";
+import {
+  formatLocation,
+  LOCATION_KEY,
+  type Location,
+  machinePathOf,
+} from "../../../datasets/options/location.ts";
 import { dataDirectoryOf } from "../../options/compose.ts";
-import { formatLocation, LOCATION_KEY, type Location, machinePathOf } from "../../options/location.ts";
 import { quadletDirectory } from "../../options.ts";
 import { datasetPathOf, volumeNameOf } from "./layout.ts";
 import { attempt, type Project } from "./load.ts";

@@ -2,6 +2,7 @@ import { unescape as decode } from "node:querystring";
 
 /** The values of `x-flotilla.paths`. */
 export const policies = ["replicated", "shared", "disposable"] as const;
+
 export type Policy = (typeof policies)[number];
 
 /** Where the source of a Compose mount is kept. A container records it in X-ComposeStorage=, so that the next `apply` agrees. */
