@@ -34,6 +34,7 @@ import { expectCurrentAuthority, renewExpired } from "./renewal.ts";
 import { beginRescue, completeRescue, isRescue } from "./rescue.ts";
 import { problemOfError, type Run, withoutFailed } from "./run.ts";
 import { inspectMachines, isBlank, type Site } from "./survey.ts";
+import { prepareSyncVolumes } from "./sync-volumes.ts";
 import { clockPpmOf, judgeClocks, judgeCount, judgeNames, type MachineProblem } from "./verdict.ts";
 
 /**
@@ -115,6 +116,7 @@ async function bringUp(
     if (isFirstPass) await checkConnections(run, own);
     await installPackages(run, own);
     await preparePools(run, own);
+    await prepareSyncVolumes(run, own);
     if (run.isDry) {
       for (const step of steps) run.report.changed(step.on, step.what);
       return await dryRunCluster(run, { members, quorum, credentials, steps, files }, own);

@@ -181,6 +181,7 @@ const schema = z
     member_port: port.max(65_534).default(7400),
     packages,
     pool: poolSettings.optional(),
+    private_network: z.boolean().optional(),
     pull_policy: z.enum(pullPolicies).optional(),
     /** `identity`: the private key of the operator. Without it the agent or the usual files count. */
     ssh: z

@@ -12,6 +12,9 @@ name = "harbour"
 # A btrfs pool for Data= on every machine, which gives atomic snapshots and fast failover. To grow it, raise the size. Default: none.
 # pool = { size = "20G" }     # a preallocated file in /var/lib; or an empty disk or partition: { device = "/dev/sdb" }
 
+# true: only these machines can read or send traffic on their network, so DataStandby=sync does not use WireGuard.
+# private_network = false
+
 # "always": apply follows the moved tag of an image. "missing": it keeps the image until the name changes, or until apply --pull.
 # pull_policy = "always"
 
