@@ -1,9 +1,18 @@
 import { execFile, spawn } from "node:child_process";
-import { existsSync, mkdirSync, readFileSync, symlinkSync, truncateSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
 import { cgroupsOf } from "./cgroup.ts";
 import { tryCommand } from "./command.ts";
 import type { Chassis } from "./machine.ts";
 import { portOf } from "./network.ts";
+import { rootImageOf } from "./root-disk.ts";
 
 // Machines with a kernel of their own: user-mode-linux, a Linux kernel that is a process of the host. It has what the host's
 // kernel may lack (an NFS client, DRBD), and loses what it had not written when it is killed.
@@ -15,7 +24,6 @@ export const umlPackages = ["kmod"] as const;
 
 const KERNEL_MODULES = "/usr/lib/uml/modules";
 const MEMORY = "512M";
-const DISK_BYTES = 3 * 2 ** 30;
 const DATA_DISK_BYTES = 256 * 2 ** 20;
 const EXEC_LIMIT_MS = 60_000;
 
@@ -52,7 +60,7 @@ base=$1 dir=$2 modules=$3
 mount -t overlay rig -o "lowerdir=$base,upperdir=$dir/upper,workdir=$dir/work" "$dir/root"
 mkdir -p "$dir/root/usr/lib/modules"
 mount --bind "$modules" "$dir/root/usr/lib/modules"
-mke2fs -q -t ext4 -m 0 -E root_owner=0:0 -F -d "$dir/root" "$dir/disk.new"
+mke2fs -q -t ext4 -m 0 -J size=64 -E root_owner=0:0,lazy_journal_init=1 -F -d "$dir/root" "$dir/disk.new"
 mv "$dir/disk.new" "$dir/disk"`;
 
 /** Gives the machine its disk, an image with ext4, and a second, empty one (/dev/ubdb), unless it has them; takes about 5 s. */
@@ -77,7 +85,7 @@ export async function makeUmlDisk(o: {
   symlinkSync("../rig.service", `${system}/system/multi-user.target.wants/rig.service`);
   for (const unit of MASKED) symlinkSync("/dev/null", `${system}/system/${unit}`);
   for (const [disk, bytes] of [
-    ["disk.new", DISK_BYTES],
+    ["disk.new", statSync(rootImageOf(directory)).size],
     ["data", DATA_DISK_BYTES],
   ] as const) {
     writeFileSync(`${directory}/${disk}`, "");
