@@ -1,21 +1,44 @@
+import { readFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { chooseCommands, withOutput } from "./record.ts";
+import { figureOf } from "./figure.ts";
+import { chooseCommands, withTable } from "./record.ts";
+import { resultsOf } from "./results.ts";
+import { tables } from "./tables.ts";
 
 const page = (first: string, second: string) =>
-  `Text\n\n\`\`\`console\n$ a\n${first}\`\`\`\n\nMore\n\n\`\`\`console\n$ a b | c\n${second}\`\`\`\n`;
+  `Text\n\n\`npx just a\` ${first}\nMore\n\n\`npx just a b\` ${second}`;
+const old = "(there):\n\n| x |\n|---|\n| 1 |\n\n| y |\n|---|\n";
 
-test("a command's output replaces only its own figures", () => {
-  assert.is(withOutput(page("", "1\n"), "a", "$& 2\n\n"), page("$& 2\n", "1\n"));
-  assert.is(withOutput(page("2\n", "1\n1\n"), "a b | c", "3"), page("2\n", "3\n"));
+test("a command replaces only its own figures, and names its host only there", () => {
+  const recorded = "(here):\n\n| x |\n|---|\n| $& 2 |\n";
+  assert.is(withTable(page(old, old), "a", "here", [["x"], ["$& 2"]]), page(recorded, old));
+  assert.is(
+    withTable(page(recorded, recorded), "a b", "there", [["x"], ["1"], [], ["y"]]),
+    page(recorded, old),
+  );
 });
 
-test("only the host that measured the page may record a part of it", () => {
-  const [here, elsewhere] = ["Measured with one.", "Measured with another."];
-  const measured = `${here}\n${page("", "1\n")}`;
-  assert.equal(chooseCommands(measured, [], elsewhere), ["a", "a b | c"]);
-  assert.equal(chooseCommands(measured, ["b"], here), ["a b | c"]);
-  assert.throws(() => chooseCommands(measured, ["b"], elsewhere), /record all of them/);
+test("words select the commands to record", () => {
+  assert.equal(chooseCommands(page(old, old), []), ["a", "a b"]);
+  assert.equal(chooseCommands(page(old, old), ["b"]), ["a b"]);
+  assert.throws(() => chooseCommands(page(old, old), ["c"]), /contains c/);
+});
+
+test("the page has exactly the tables that can be recorded", () => {
+  const text = readFileSync(new URL("../../../docs/reference/benchmarks.md", import.meta.url), "utf8");
+  assert.equal(chooseCommands(text, []), Object.keys(tables));
+});
+
+test("figures are read by name, and a missing one is an error", () => {
+  const figures = [figureOf("a: delay", "ms", [1, 2, 4]), figureOf("b: delay", "ms", [9])];
+  const results = resultsOf(
+    `${figures.map((each) => JSON.stringify(each)).join("\n")}\nstory 1: ok max_loss=3 loss=1,2`,
+  );
+  assert.is(results.spread("a: delay"), "2 ms (1–4)");
+  assert.equal([results.lowest("delay"), results.highest("delay")], ["1 ms", "9 ms"]);
+  assert.is(results.field("story 1", "loss"), "1, 2");
+  for (const rowsOf of Object.values(tables)) assert.throws(() => rowsOf(results), /has no figure/);
 });
 
 test.run();

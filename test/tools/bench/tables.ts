@@ -1,0 +1,135 @@
+import type { Results } from "./results.ts";
+
+/** The rows of a table, beginning with its header. An empty row begins another table. */
+export type Rows = readonly (readonly string[])[];
+
+const HEADER = ["Measure", "Result"];
+const STORIES = {
+  "000": "Redis in Docker, on shared storage",
+  "001": "MariaDB on Gluster",
+  "002": "Redis with Sentinel",
+  "003": "MariaDB on a loop volume",
+  "005": "PostgreSQL on a loop volume",
+  "006": "Replicated PostgreSQL",
+};
+
+/** The tables of docs/reference/benchmarks.md, by the arguments of `just` that measure them. */
+export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
+  "bench takeover --runs 3": ({ spread, highest }) => [
+    HEADER,
+    ...[
+      "power cut",
+      "power cut of the leader",
+      "power cut, with a fencing device",
+      "network partition",
+      "orderly reboot",
+      "planned move",
+    ].map((name) => [name, spread(name)]),
+    ["two writers at once", highest("two writers")],
+  ],
+  "bench address --runs 5": ({ spread, median }) => [
+    HEADER,
+    [
+      "downtime of a virtual IP address in a partition",
+      spread("until the address answers on another machine"),
+    ],
+    ["samples with it on two machines", median("- samples with it on two machines")],
+  ],
+  "story all": ({ field }) => [
+    ["Service", "Downtime", "Lost writes"],
+    ...Object.entries(STORIES).map(([story, service]) => [
+      service,
+      `${field(`story ${story}`, "outage")} s`,
+      field(`story ${story}`, "lost_writes"),
+    ]),
+    ["Redis, backed up every 5 s", `${field("story 004", "outage")} s`, `${field("story 004", "lost_s")} s`],
+  ],
+  "story 007": ({ field }) => [
+    HEADER,
+    ["requests that failed in releases", field("story 007", "failed_in_releases")],
+    ["downtime in reboots", `${field("story 007", "reboots")} s`],
+    ["downtime in power cuts", `${field("story 007", "power_cuts")} s`],
+    ["lost writes", field("story 007", "lost_writes")],
+  ],
+  "story 008": ({ field }) => [
+    HEADER,
+    ["downtime in a release", `${field("story 008", "release")} s`],
+    ["downtime in a move", `${field("story 008", "move")} s`],
+    ["downtime in power cuts", `${field("story 008", "power_cuts")} s`],
+    ["writes lost in them", `${field("story 008", "data_loss")} s`],
+  ],
+  "bench postgresql --runs 3": ({ median, spread }) => [
+    ["Manager", "Switchover", "Power cut", "Lost commits"],
+    ...["Patroni, default", "Patroni, tuned", "Flotilla, fencing=lease", "Flotilla, fencing=standbys"].map(
+      (name) => [
+        name,
+        median(`${name}: switchover, longest pause between commits`),
+        spread(`${name}: power cut, longest pause between commits`),
+        median(`${name}: acknowledged commits lost`),
+      ],
+    ),
+    [],
+    HEADER,
+    [
+      "commit rate, relative to replication without a manager",
+      spread("Flotilla: share of the set-up by hand"),
+    ],
+  ],
+  "bench dataset --runs 2": ({ median }) => [
+    ["Database", "Snapshot's pause", "Sent", "Move", "Failover without recovery"],
+    ...["empty", "1 GB", "10 GB"].map((size) => [
+      size,
+      ...["snapshot, longest pause", "snapshot, sent", "move", "failover without recovery"].map((name) =>
+        median(`${size}: ${name}`),
+      ),
+    ]),
+    [],
+    ["Load", "Disk", "Pool", "Ratio"],
+    ...["pgbench, 4 clients", "SQLite, 1 row per commit"].map((load) => [
+      load,
+      ...["on the disk", "in the pool", "pool to disk"].map((name) => median(`${load}: ${name}`)),
+    ]),
+  ],
+  "bench copies-restic --runs 2": ({ spread }) => [
+    HEADER,
+    ["failover of 500 MB with restic, without a delay", spread("power cut with 500 MB, downtime")],
+  ],
+  "bench pause --runs 3": ({ spread }) => [
+    ["Database", "Pause with a mirror", "Pause in the pool"],
+    ...["20 MB", "300 MB"].map((size) => [
+      size,
+      spread(`${size} with a mirror`),
+      spread(`${size} in the pool`),
+    ]),
+  ],
+  'attacks " mounts"': ({ line }) => [
+    ["Mounts", "Idle", "With two busy loops"],
+    ...["1", "50", "200"].map((count) => [
+      count,
+      line(` ${count} mounts`),
+      line(` ${count} mounts, two busy loops`),
+    ]),
+  ],
+  "bench pressure --runs 2": ({ highest }) => [
+    HEADER,
+    ...["longest delay of a renewal", "elections", "exclusive units interrupted"].map((name) => [
+      name,
+      highest(name),
+    ]),
+  ],
+  "bench scale": ({ median, lowest, highest }) => [
+    HEADER,
+    ["bootstrap", median("bootstrap, until all machines are ready")],
+    ...["idle CPU of the leader", "idle CPU of a worker", "memory of the leader's flotillad"].map((name) => [
+      name,
+      median(name),
+    ]),
+    ["least lease left after a change of leader", lowest("lease left")],
+    ["healthy machines fenced", highest("healthy machines fenced")],
+  ],
+  "bench start-1000 --runs 3": ({ spread }) => [
+    HEADER,
+    ["start of 1,000 units on three machines", spread("start-1000: all active")],
+    ["the same with systemctl alone", spread("start-1000: systemd alone")],
+  ],
+};
