@@ -11,36 +11,70 @@ import { configSchema, defaultConfigPath } from "../daemon/config.ts";
 import { features, order } from "../features/list.ts";
 import { bold, entry, heading, literal, type Page, paragraph, subheading, text } from "./roff.ts";
 
-/** The help of a command, followed by that of its subcommands. */
-function describeCommand(command: Command, parents: readonly string[] = []): string[] {
-  const path = [...parents, command.name()];
-  const own = [
-    subheading(`${path.join(" ")} ${command.usage()}`.trim()),
-    ...paragraph(`${command.description()}.`),
-    ...command.registeredArguments
-      .filter(({ description }) => description !== "")
-      .flatMap((argument) => entry(argument.name(), argument.description)),
-    ...describeOptions(command),
-    ...helpFooter(command),
-  ];
-  const children = command.commands.filter((child) => child.name() !== "help");
-  return [...own, ...children.flatMap((child) => describeCommand(child, path))];
-}
+/** An argument or option, and its meaning. */
+type Term = readonly [name: string, meaning: string];
 
-const describeOptions = (command: Command): string[] =>
+/** An option that at least this many commands describe alike is described only once. */
+const COMMON_OPTION_USES = 3;
+
+const subcommandsOf = (command: Command): Command[] =>
+  command.commands.filter((child) => child.name() !== "help");
+
+const optionsOf = (command: Command): Term[] =>
   command
     .createHelp()
     .visibleOptions(command)
     .filter(({ long }) => long !== "--help")
-    .flatMap((option) => entry(option.flags, command.createHelp().optionDescription(option)));
+    .map((option) => [option.flags, command.createHelp().optionDescription(option)]);
 
-/** The text that --help prints after its lists. */
+const argumentsOf = (command: Command): Term[] =>
+  command.registeredArguments
+    .filter(({ description }) => description !== "")
+    .map((argument) => [argument.name(), argument.description]);
+
+const describeTerms = (terms: readonly Term[]): string[] => terms.flatMap((term) => entry(...term));
+
+/** The most frequent meaning of each argument and option that several commands share. */
+function commonTermsOf(program: Command): Map<string, string> {
+  const commands = program.commands.flatMap((command) => [command, ...subcommandsOf(command)]);
+  const terms = [...commands.flatMap(argumentsOf), ...commands.flatMap(optionsOf)];
+  const uses = (name: string, meaning?: string): number =>
+    terms.filter((term) => term[0] === name && term[1] === meaning).length;
+  const common = new Map<string, string>();
+  for (const [name, meaning] of terms)
+    if (uses(name, meaning) >= Math.max(COMMON_OPTION_USES, uses(name, common.get(name))))
+      common.set(name, meaning);
+  return common;
+}
+
+/** The help of a command, followed by that of its subcommands. */
+function describeCommand(
+  command: Command,
+  parents: readonly string[],
+  common: ReadonlyMap<string, string> = new Map(),
+): string[] {
+  const path = [...parents, command.name()];
+  const isCommon = ([name, meaning]: Term): boolean => common.get(name) === meaning;
+  const flags = optionsOf(command)
+    .filter(isCommon)
+    .map(([name]) => name.replace(/^-\w, | .*/g, ""));
+  const summary = command.description().replace(/^./, (letter) => letter.toUpperCase());
+  return [
+    subheading(`${path.join(" ")} ${command.usage()}`.trim()),
+    ...paragraph(`${summary}.${flags.length === 0 ? "" : ` Accepts ${flags.join(", ")}.`}`),
+    ...describeTerms([...argumentsOf(command), ...optionsOf(command)].filter((term) => !isCommon(term))),
+    ...helpFooter(command),
+    ...subcommandsOf(command).flatMap((child) => describeCommand(child, path, common)),
+  ];
+}
+
+/** The text that --help prints after its lists. Only paragraphs with indented lines keep their layout. */
 function helpFooter(command: Command): string[] {
   let shown = "";
   command.configureOutput({ writeOut: (part) => (shown += part) });
   command.outputHelp();
-  const words = shown.slice(command.helpInformation().length).trim();
-  return words === "" ? [] : literal(words.split("\n"));
+  const parts = shown.slice(command.helpInformation().length).trim().split("\n\n").filter(Boolean);
+  return parts.flatMap((part) => (/^ /m.test(part) ? literal(part.split("\n")) : paragraph(part)));
 }
 
 const meanings: Readonly<Record<keyof typeof exitCodes, string>> = {
@@ -57,6 +91,7 @@ const meanings: Readonly<Record<keyof typeof exitCodes, string>> = {
 
 export async function flotillactlPage(): Promise<Page> {
   const program = await wholeProgram();
+  const common = commonTermsOf(program);
   const codes = Object.entries(exitCodes) as [keyof typeof exitCodes, number][];
   return {
     name: "flotillactl",
@@ -70,12 +105,15 @@ export async function flotillactlPage(): Promise<Page> {
         "flotillactl deploys systemd units to a Flotilla cluster, reports their state, and manages the cluster. It is compatible with scripts written for fleetctl.",
       ),
       ...paragraph(
-        "Commands that take the names of submitted units also accept glob patterns such as 'app@*'. A command can be abbreviated to any unambiguous prefix.",
+        "Commands that take the names of submitted units also accept glob patterns such as 'app@*'. A command can be abbreviated to any unambiguous prefix, and its --help shows examples.",
       ),
       heading("options"),
-      ...describeOptions(program),
+      ...describeTerms(optionsOf(program)),
+      heading("common arguments and options"),
+      text("These have the following meanings, unless a command describes them itself."),
+      ...describeTerms([...common]),
       heading("commands"),
-      ...program.commands.flatMap((command) => describeCommand(command)),
+      ...program.commands.flatMap((command) => describeCommand(command, [], common)),
       heading("exit status"),
       ...codes.flatMap(([name, code]) => entry(String(code), meanings[name])),
       heading("environment"),
@@ -122,7 +160,7 @@ export function flotilladPage(): Page {
         "flotillad runs one member of a cluster. One to five members replicate the cluster state with Raft. The leader schedules units on machines over SSH; the machines need only systemd and sshd. Without a configuration file, flotillad forms a single-member cluster. It is normally installed by flotillactl bootstrap and started by systemd.",
       ),
       heading("options"),
-      ...describeOptions(program),
+      ...describeTerms(optionsOf(program)),
       heading("commands"),
       ...program.commands.flatMap((command) => describeCommand(command, ["flotillad"])),
       heading("configuration"),
@@ -152,7 +190,7 @@ const describe = (table: readonly DocumentedOption[]): string[] =>
   });
 
 function describeRepeat({ repeat }: FlotillaOption): string {
-  if (repeat === undefined) return "Takes one value.";
+  if (repeat === undefined) return "";
   return repeat === "adds" ? "May be repeated." : `May be repeated, once for each ${repeat.per}.`;
 }
 
@@ -190,7 +228,7 @@ export async function unitPage(): Promise<Page> {
       ...describe(fleetOptionTable),
       heading("[X-Flotilla]"),
       text(
-        "An unknown option in this section is an error. The values of an option that may be repeated add up. Otherwise the last value counts, and causes a warning if it replaces one in the same file. A drop-in may override a value, and an empty value resets the option. A comment must be on its own line: after a value, it becomes part of the value, and causes a warning or an error.",
+        "An unknown option in this section is an error. The values of an option that may be repeated add up. Any other option takes one value: the last counts, and causes a warning if it replaces one in the same file. A drop-in may override a value, and an empty value resets the option. A comment must be on its own line: after a value, it becomes part of the value, and causes a warning or an error.",
       ),
       ...describe(
         [...flotillaOptions().values()].map((one) => ({
