@@ -206,19 +206,9 @@ export async function unitPage(): Promise<Page> {
       text(
         "Flotilla runs ordinary systemd units, so systemd.unit(5) and the related pages apply. Two additional sections, [X-Fleet] and [X-Flotilla], control scheduling and failover. systemd ignores them.",
       ),
-      ...literal([
-        "[Unit]",
-        "Requires=mnt-data.mount",
-        "After=mnt-data.mount",
-        "[Service]",
-        "ExecStart=/usr/bin/redis-server /etc/redis.conf",
-        "[X-Fleet]",
-        "MachineMetadata=disk=ssd",
-        "[X-Flotilla]",
-        "Exclusive=yes",
-      ]),
+
       ...paragraph(
-        "In values, %n expands to the unit name, %N to the name without its type suffix, %p to the prefix before the @, and %i to the instance name. Units that are linked by Requires=, BindsTo=, Requisite=, RequiresMountsFor= or MachineOf=, or by socket, timer or path activation, form a group. A group runs on one machine and moves as a whole.",
+        "In values, %n expands to the unit name, %N to the name without its type suffix, %p to the prefix before the @, and %i to the instance name. Units that require or activate each other form a group, which runs on one machine.",
       ),
       ...paragraph(
         "In [X-Flotilla], a TIME is a time span as in systemd.time(7), such as 90, 500ms or 1 hour 30min. A boolean is yes, true, on or 1, or else no, false, off or 0.",
