@@ -2,11 +2,14 @@ import type { HostPackage } from "./tools/rig/install.ts";
 
 /** Programs that tests run on the host. `just ci` and `just test-all` install them; `npm test` never does. */
 export const hostPackages: readonly HostPackage[] = [
+  { name: "awscli", provides: "/usr/bin/aws" },
   { name: "btrfs-progs", provides: "mkfs.btrfs" },
   { name: "caddy", provides: "/usr/bin/caddy" },
   { name: "chromium", provides: "chromium" },
+  { name: "curl", provides: "curl" },
   { name: "fish", provides: "fish" },
   { name: "g++", provides: "g++" },
+  { name: "jq", provides: "jq" },
   { name: "libsystemd-dev", provides: "/usr/include/systemd/sd-journal.h" },
   { name: "libarchive-tools", provides: "bsdtar" },
   { name: "openssh-sftp-server", provides: "/usr/lib/openssh/sftp-server" },

@@ -1,9 +1,10 @@
+import type { Refuse } from "../../core/schedule/constraint.ts";
 import type { DecisionHooks } from "../../core/schedule/hooks.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { contextOf, valuesOf } from "../../core/unit/parse-context.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import type { NamedPort } from "../../core/unit/values.ts";
-import { parseAddress } from "./options.ts";
+import { bindingOptions, parseAddress } from "./options.ts";
 
 const isWildcard = (ip: string): boolean => ip === "0.0.0.0" || ip === "::";
 const isLoopback = (ip: string): boolean => ip.startsWith("127.") || ip === "::1";
@@ -11,12 +12,6 @@ const isLoopback = (ip: string): boolean => ip.startsWith("127.") || ip === "::1
 /** The virtual addresses of a unit's group. */
 export const virtualAddressesOf = ({ catalog }: View, unit: string): string[] =>
   catalog.group(unit).flatMap((name) => catalog.get(name)?.flotilla.addresses.map(({ ip }) => ip) ?? []);
-
-const bindingOptions = [
-  ["Service", "ExecStart"],
-  ["Socket", "ListenStream"],
-  ["Socket", "ListenDatagram"],
-] as const;
 
 interface Mention {
   readonly ip: string;
@@ -75,8 +70,35 @@ function preferUnusedPorts(view: View, units: readonly string[], scores: Map<str
     }
 }
 
+function refuseSecondReservedIp(
+  { catalog, placedOn }: View,
+  units: readonly string[],
+  machine: string,
+  refuse: Refuse,
+): void {
+  const hasReservedIp = (name: string): boolean => {
+    const options = catalog.get(name)?.flotilla;
+    return options?.addressHook?.provider === "digitalocean" && options.addresses.length > 0;
+  };
+  const unit = units.find(hasReservedIp);
+  const rival = unit && [...units, ...placedOn(machine)].find((name) => name !== unit && hasReservedIp(name));
+  if (rival)
+    refuse("Address=", `${unit} and ${rival} each have a Reserved IP, but a Droplet can have only one`);
+}
+
+/** The programs that a machine needs for a unit's addresses. A shipped hook looks for its own. */
+export function addressProgramsOf({ flotilla: { addresses, addressHook }, attachments }: Unit): string[] {
+  if (addresses.length === 0) return [];
+  const script = addressHook?.provider
+    ? undefined
+    : attachments.find(({ name }) => name === addressHook?.file);
+  const interpreter = /^#![ \t]*(?:\S*\/env[ \t]+(?=[\w.]+\s))?(\S+)/.exec(script?.text ?? "")?.[1];
+  return interpreter ? ["ip", interpreter] : ["ip"];
+}
+
 export const hooks: DecisionHooks = {
   impliesExclusive: ({ flotilla }) => flotilla.addresses.length > 0,
   canSharePort,
+  checkGroup: refuseSecondReservedIp,
   scoreMachines: preferUnusedPorts,
 };

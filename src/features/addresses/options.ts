@@ -7,7 +7,7 @@ import {
   type OptionContext,
   readOption,
 } from "../../core/unit/option.ts";
-import { type Item, isSet, lastOf, valuesOf } from "../../core/unit/parse-context.ts";
+import { type Item, isSet, lastOf, valuesOf, warn } from "../../core/unit/parse-context.ts";
 import { parseBoolean } from "../../core/unit/values.ts";
 
 /** An address that follows a unit from machine to machine. */
@@ -67,12 +67,66 @@ export function readAddresses(ctx: OptionContext): FloatingAddress[] {
   return [...new Map(addresses.map((address) => [address.ip, address])).values()];
 }
 
+export const providers = ["hetzner", "digitalocean", "aws"] as const;
+export type Provider = (typeof providers)[number];
+
+export interface AddressHook {
+  /** Undefined for a user's own script. */
+  readonly provider: Provider | undefined;
+  /** The secret: the provider's credentials, or else the script. */
+  readonly file: string;
+}
+
+/** Parses `move-ip.sh` or `hetzner:cloud.env`. */
+export function parseAddressHook(text: string): AddressHook | undefined {
+  const [, prefix, file] = /^(?:(\w+):)?(\w[\w.@+-]*)$/.exec(text) ?? [];
+  const provider = providers.find((name) => name === prefix);
+  return file === undefined || provider !== prefix ? undefined : { provider, file };
+}
+
+export const formatAddressHook = ({ provider, file }: AddressHook): string =>
+  provider ? `${provider}:${file}` : file;
+
+/** Whether packets for the address arrive with another address of the machine as their destination. */
+export const isTranslated = (hook: AddressHook | undefined): boolean =>
+  hook?.provider === "digitalocean" || hook?.provider === "aws";
+
+/** The options that may name the address on which a unit listens. */
+export const bindingOptions = [
+  ["Service", "ExecStart"],
+  ["Socket", "ListenStream"],
+  ["Socket", "ListenDatagram"],
+] as const;
+
 /** @throws FlotillaError `flotilla-option-invalid` */
-function readAddressHook(ctx: OptionContext): string | undefined {
-  const hook = lastOf(ctx, section, "AddressHook");
-  if (hook && !lastOf(ctx, section, "Address") && !ctx.name.isTemplate)
-    throw invalidOption(ctx, hook.line, "AddressHook= has no effect without Address=", example);
-  return readOption(ctx, "AddressHook", (text) => (/^\w[\w.@+-]*$/.test(text) ? text : undefined));
+function readAddressHook(ctx: OptionContext): AddressHook | undefined {
+  const item = lastOf(ctx, section, "AddressHook");
+  if (item && !lastOf(ctx, section, "Address") && !ctx.name.isTemplate)
+    throw invalidOption(ctx, item.line, "AddressHook= has no effect without Address=", example);
+  const hook = readOption(ctx, "AddressHook", parseAddressHook);
+  if (item && hook && isTranslated(hook)) checkTranslated(ctx, item, hook);
+  return hook;
+}
+
+function checkTranslated(ctx: OptionContext, { line }: Item, { provider }: AddressHook): void {
+  const quiet = { ...ctx, warnings: [] };
+  const ips = readAddresses(quiet).map(({ ip }) => ip);
+  if (ips.some((ip) => ip.includes(":")))
+    throw invalidOption(
+      ctx,
+      line,
+      `the ${provider} hook moves only IPv4 addresses`,
+      "remove the IPv6 address",
+    );
+  if (provider === "digitalocean" && ips.length > 1)
+    throw invalidOption(ctx, line, "a Droplet can have only one Reserved IP", "remove the other addresses");
+  for (const item of bindingOptions.flatMap(([name, key]) => valuesOf(quiet, name, key)))
+    for (const ip of ips.filter((one) => item.text.split(/[^\d.]+/).includes(one)))
+      warn(
+        ctx,
+        item.line,
+        `${provider} translates ${ip}, so a socket that is bound to it gets no clients; listen on 0.0.0.0`,
+      );
 }
 
 /** Parses `192.0.2.50/24 eth1`. The prefix length and the interface are optional. */
@@ -115,8 +169,8 @@ declare module "../../core/unit/flotilla.ts" {
   interface FlotillaOptions {
     /** The virtual IP addresses that move with the unit. */
     readonly addresses: readonly FloatingAddress[];
-    /** The script that tells the hosting provider to route the addresses. */
-    readonly addressHook: string | undefined;
+    /** What tells the hosting provider to route the addresses. */
+    readonly addressHook: AddressHook | undefined;
   }
 }
 
@@ -141,17 +195,21 @@ const options: readonly FlotillaOption[] = [
   },
   {
     name: "AddressHook",
-    value: "FILE",
-    example: "AddressHook=move-ip.sh",
+    value: "[PROVIDER:]FILE",
+    example: "AddressHook=move-ip.sh, or AddressHook=hetzner:cloud.env (also digitalocean: and aws:)",
     format: 10,
     isForPlacement: true,
     meaning:
-      "With Address=: a script in the unit file's directory that tells the hosting provider to route the address to this " +
-      "machine. It runs as root with the address as its argument, before the unit starts, and has 60 s to succeed. It is " +
-      "stored as a secret, so it may contain an API token.",
+      "With Address=: has the hosting provider route the address to this machine before the unit starts. FILE is in the unit " +
+      "file's directory, and is stored as a secret. With a PROVIDER (hetzner, digitalocean or aws), it has the credentials. " +
+      "Otherwise it is a script, which runs as root with the address as its argument, and has 60 s to succeed.",
     read(ctx) {
       const addressHook = readAddressHook(ctx);
-      return { addressHook, files: impliedFile(addressHook, "secret") };
+      return {
+        addressHook,
+        files: impliedFile(addressHook?.file, "secret"),
+        ...(addressHook?.provider && { format: 12 }),
+      };
     },
   },
 ];

@@ -293,7 +293,11 @@ function describeLoss({
     }),
     ...groups
       .filter(({ to }) => to === null)
-      .flatMap((group) => [...describeUnplaced(group, isLeaderless), ...describeData(group)]),
+      .flatMap((group) => [
+        ...describeUnplaced(group, isLeaderless),
+        ...(group.unchecked ?? []).map((need) => `    not checked: ${need}`),
+        ...describeData(group),
+      ]),
     ...(stops.length > 0
       ? [`  exclusive units on other machines would also stop: ${someOf(stops, NAMED_MAX)}`]
       : []),

@@ -1,7 +1,11 @@
 import type { MachineController } from "../../core/leader/machines/controller.ts";
 import { type Catalog, closureOf } from "../../core/schedule/catalog.ts";
 import type { View } from "../../core/schedule/view.ts";
+import type { Unit } from "../../core/unit/unit.ts";
 import { limitConcurrency } from "../../util/concurrency.ts";
+import type { RoutingFinding } from "../addresses/scripts.ts";
+import { instancesOf } from "../datasets/options/replica-set.ts";
+import { replicaSetOf } from "../replica-sets/decisions/hooks.ts";
 import { storageAsserts } from "../volumes/decisions.ts";
 import { type MountCheck, mountCheckOf } from "../volumes/scripts.ts";
 import {
@@ -17,6 +21,8 @@ import type { Inspection } from "./scripts.ts";
 /** Number of machines inspected concurrently. A hundred at once would delay lease renewals. */
 const INSPECTIONS_AT_ONCE = 10;
 
+type TargetFinding = RoutingFinding & { readonly machine: string };
+
 /** The results of inspecting the failover targets. */
 export interface TargetInspections {
   /** Why the failover target could not mount the file systems of these units, by mount. */
@@ -24,6 +30,8 @@ export interface TargetInspections {
   /** How long these units took to start on their current machine, in milliseconds; undefined if unknown. */
   startMs(units: readonly string[], from: string): number | undefined;
   start(units: readonly string[], from: string, to: string): StartFindings;
+  /** What speaks against moving the addresses of these units, with the failover target that found it. */
+  routing(units: readonly string[]): readonly TargetFinding[];
   /** Failover targets that did not respond. */
   readonly silent: readonly string[];
 }
@@ -63,7 +71,10 @@ export async function inspectTargets(
     if (answer) found.set(id, answer);
   };
   await Promise.all([...new Set([...coming.keys(), ...losses.keys()])].map((id) => inTurn(() => ask(id))));
+  const findings = await inspectRouting(view, controllers, losses, (id) => found.has(id) || !coming.has(id));
+  const routing = (units: readonly string[]) => findings.filter(({ unit }) => units.includes(unit));
   return {
+    routing,
     problems: (units, to) => {
       const problems = found.get(to)?.problems ?? new Map<string, string>();
       const needed = mountsOf(view.catalog, units);
@@ -72,7 +83,10 @@ export async function inspectTargets(
     startMs: (units, from) => longestStart(view.catalog, units, found.get(from)?.startMs ?? new Map()),
     start: (units, from, to) =>
       found.has(to)
-        ? judgeStart(startsOf(units), found.get(to)?.answers, found.get(from)?.answers)
+        ? withRouting(
+            judgeStart(startsOf(units), found.get(to)?.answers, found.get(from)?.answers),
+            routing(units),
+          )
         : {
             obstacles: [],
             unchecked: ["programs, users, mounts and free space: the machine did not respond"],
@@ -80,6 +94,45 @@ export async function inspectTargets(
     silent: [...coming.keys()].filter((id) => !found.has(id)),
   };
 }
+
+/** Has each machine that may receive an address ask the address's provider. */
+async function inspectRouting(
+  view: View,
+  controllers: ReadonlyMap<string, MachineController>,
+  losses: ReadonlyMap<string, Loss>,
+  isResponsive: (machine: string) => boolean,
+): Promise<TargetFinding[]> {
+  const coming = new Map<string, Unit[]>();
+  for (const [from, { groups }] of losses)
+    for (const { units, to } of groups)
+      for (const unit of units.flatMap((name) => view.catalog.get(name) ?? [])) {
+        if (!unit.flotilla.addressHook?.provider || unit.flotilla.addresses.length === 0) continue;
+        // Either standby of a replica set may become its primary.
+        const template = replicaSetOf(view, unit.name);
+        const targets = template ? instancesOf(template).map((name) => view.homeOf(name)) : [to];
+        for (const id of targets)
+          if (id !== undefined && id !== from && isResponsive(id))
+            coming.set(id, [...(coming.get(id) ?? []), unit]);
+      }
+  const inTurn = limitConcurrency(INSPECTIONS_AT_ONCE);
+  const asked = [...coming].map(async ([machine, units]) => {
+    const findings = await inTurn(async () => controllers.get(machine)?.link?.checkRouting(units));
+    const message = "addresses: the machine did not respond";
+    return (findings ?? units.map(({ name }) => ({ unit: name, isObstacle: false, message }))).map((one) => ({
+      ...one,
+      machine,
+    }));
+  });
+  return (await Promise.all(asked)).flat();
+}
+
+const withRouting = (
+  { obstacles, unchecked }: StartFindings,
+  findings: readonly RoutingFinding[],
+): StartFindings => ({
+  obstacles: [...obstacles, ...findings.flatMap(({ isObstacle, message }) => (isObstacle ? message : []))],
+  unchecked: [...unchecked, ...findings.flatMap(({ isObstacle, message }) => (isObstacle ? [] : message))],
+});
 
 const mountsOf = (catalog: Catalog, units: readonly string[]): ReadonlySet<string> =>
   new Set(

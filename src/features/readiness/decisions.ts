@@ -12,6 +12,7 @@ import { expandSpecifiers } from "../../core/unit/name.ts";
 import { contextOf, isSet, listOf } from "../../core/unit/parse-context.ts";
 import { isPart, type Unit } from "../../core/unit/unit.ts";
 import { isBelow } from "../../core/unit/values.ts";
+import { addressProgramsOf } from "../addresses/decisions.ts";
 import { artifactOf, artifactPath, bundlesOf, withArtifactPath } from "../artifacts/options.ts";
 import { isInPool } from "../datasets/decisions/layout.ts";
 import { isRestored } from "../datasets/decisions/spec.ts";
@@ -131,7 +132,11 @@ type Answers = ReadonlyMap<string, string> | undefined;
 export function startCheckOf(view: View, name: string): StartCheck | undefined {
   const { catalog } = view;
   const unit = catalog.get(name);
-  if (unit?.type !== "service" || isPart(name)) return undefined;
+  if (!unit || isPart(name)) return undefined;
+  const forAddresses = addressProgramsOf(unit).map(
+    (name): StartNeed => ({ kind: "program", name, uncheckable: undefined }),
+  );
+  if (unit.type !== "service") return { unit: name, needs: forAddresses, setsOwner: false, hasData: false };
   const others = closureOf(name, catalog.requirements).filter((other) => other !== name && !isPart(other));
   const required = others.flatMap((other) => catalog.get(other) ?? []);
   const { needs, setsOwner } = startNeedsOf(unit, required);
@@ -142,6 +147,7 @@ export function startCheckOf(view: View, name: string): StartCheck | undefined {
     needs: [
       // The cluster itself brings these files.
       ...needs.filter((need) => !need.name.startsWith(`${filesDirectory}/`)),
+      ...forAddresses,
       ...(isInPool({ directory: dataset }) ? [pool] : []),
     ],
     setsOwner,

@@ -236,7 +236,14 @@ function viewGroup(
   const losses = units.flatMap((unit) => dataLossesOf(view, unit, present.wallMs));
   if (template !== undefined && !isSuspended) {
     const directories = losses.filter(({ kind }) => kind === "state");
-    return viewSetLoss(present, template, units, from, directories);
+    const loss = viewSetLoss(present, template, units, from, directories);
+    const findings = inspections?.routing(units) ?? [];
+    const refused = findings.flatMap(({ isObstacle, machine, message }) =>
+      isObstacle ? nameReason(view.state, { machine, constraint: "AddressHook=", message }) : [],
+    );
+    if (refused.length > 0)
+      return { ...loss, survives: false, replicas: undefined, reasons: [...loss.reasons, ...refused] };
+    return findings.length > 0 ? { ...loss, unchecked: findings.map(({ message }) => message) } : loss;
   }
   const data = to === undefined ? [] : losses;
   const problems = inspections?.problems(units, to ?? "") ?? new Map<string, string>();

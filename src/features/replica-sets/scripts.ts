@@ -12,6 +12,7 @@ import { parseUnitWith, type Unit } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { faultsIn } from "../../util/faults.ts";
 import { shellScript } from "../../util/shell-script.ts";
+import { formatAddressHook } from "../addresses/options.ts";
 import { addressUnitsFor } from "../addresses/scripts.ts";
 import { type DataOptions, derivedNames } from "../datasets/options/data.ts";
 import { primaryUnitOf, singleServiceOf } from "../datasets/options/replica-set.ts";
@@ -133,7 +134,8 @@ export function primaryUnitsFor({ flotilla, attachments }: Unit): Unit[] {
   if (!flotilla.primary) return [];
   const { template, addresses, data } = flotilla.primary;
   const backups = backupUnitsOfPrimary(template, data, attachments);
-  const hook = attachments.filter(({ name }) => name === flotilla.addressHook);
+  const { addressHook } = flotilla;
+  const hook = attachments.filter(({ name }) => name === addressHook?.file);
   const lines = [
     `# Derived by Flotilla from PrimaryHook= of ${template}: change its instances.`,
     "[Unit]",
@@ -143,7 +145,7 @@ export function primaryUnitsFor({ flotilla, attachments }: Unit): Unit[] {
     "\n[X-Flotilla]\nExclusive=yes",
     ...(flotilla.failoverDelayS === undefined ? [] : [`FailoverDelay=${flotilla.failoverDelayS}s`]),
     ...addresses.map(({ ip, prefixLength, card = "" }) => `Address=${ip}/${prefixLength} ${card}`.trimEnd()),
-    ...hook.map(({ name }) => `AddressHook=${name}`),
+    ...(addressHook && hook.length > 0 ? [`AddressHook=${formatAddressHook(addressHook)}`] : []),
   ];
   const primary = parseUnitWith(primaryUnitOf(template), `${lines.join("\n")}\n`, hook);
   return [primary, ...addressUnitsFor(primary), ...backups];

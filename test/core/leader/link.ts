@@ -191,6 +191,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
       const { what } = question;
       return lookInto(directories.has(what) ? directories.get(what) : shared(what), question, isMounted);
     },
+    checkRouting: async () => [],
     lookAhead: async (mounts, units, questions) => {
       done.push(`look ahead ${mounts.map(({ unit }) => unit).join(" ")}`.trim());
       return {

@@ -2,6 +2,8 @@
 verb=$1 address=$2 length=$3 given=$4 card=
 run=@ADDRESS_DIRECTORY@ held=$run/$address problem=$run/$address.problem # held: the card, while the address may be there
 hook=${0%/*}/hook.sh                       # exists if the provider routes the address
+provider=${0%/*}/provider.sh               # a hook that Flotilla ships
+[ ! -e "$provider" ] || hook=$provider
 mkdir -p $run
 
 fail() {                                   # CODE MESSAGE
@@ -67,7 +69,7 @@ add_ipv6() {                               # without the second in which the ker
 
 announce() {                               # a question to all, in the name of the address: who knows it learns its new card by that
   local nobody=169.254.$((RANDOM % 100 + 1)).$((RANDOM % 254 + 1)) # clouds have services above
-  [[ $address == *:* ]] && return
+  [[ $address == *:* || -e $provider ]] && return
   ip route add "$nobody" dev "$card" src "$address" && ask "$nobody"
   ip route del "$nobody" dev "$card"
 }
@@ -86,7 +88,26 @@ set_address() {
   add || fail address-failed "cannot add $address to $card"
   announce
   echo "added $address to $card"
-  [ ! -e "$hook" ] || call_hook
+  if [ -e "$provider" ]; then
+    call_provider || fail address-hook-failed "cannot move $address: $outcome"
+    [ -z "$outcome" ] || echo "$outcome"
+  elif [ -e "$hook" ]; then call_hook; fi
+}
+
+call_provider() {                          # sets $outcome
+  outcome=$(timeout 60 bash "$provider" assign "$address" "$card" <"${0%/*}/provider.env") && return
+  outcome=${outcome:-the provider did not answer in time}
+  return 1
+}
+
+watch_provider() {                         # the lease stops the former holder, but not a request that it has already sent
+  local delay=5
+  while sleep $delay; do
+    # The address probably still works during an outage of the API, so the service keeps running.
+    call_provider || outcome="cannot verify the route of $address: $outcome"
+    [ -z "$outcome" ] || echo "$outcome"
+    delay=$((delay < 30 ? delay * 2 : 60))
+  done
 }
 
 call_hook() {                              # the output may contain the hook's token, so it goes only to the journal
@@ -114,6 +135,7 @@ check() {
 keep() {                                   # who configures the network anew may take it away
   local events=
   read -r card <"$held"
+  if [ -e "$provider" ]; then watch_provider & fi
   announce_again
   while :; do
     [ "$events" ] || exec {events}< <(exec ip monitor address)

@@ -131,6 +131,7 @@ export async function connectSimulated(
         }),
       keepToLinks: async () => {},
       inspectStorage: looksOver(connection, at, world),
+      checkRouting: async () => [],
       lookAhead: async () => undefined,
       findPackagedUnits: async () => [],
       callDriver: driverOver(connection, caller, at, world),

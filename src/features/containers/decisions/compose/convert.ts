@@ -1,4 +1,4 @@
-import { parseAddress } from "../../../addresses/options.ts";
+import { formatAddressHook, parseAddress, parseAddressHook } from "../../../addresses/options.ts";
 import { dataDirectoryOf } from "../../options/compose.ts";
 import { serviceOf } from "../../options.ts";
 import type { PullPolicy } from "../../state.ts";
@@ -171,7 +171,13 @@ function privateFilesOf(project: Project): string[] {
       .flatMap((service) => service.get("env_file").items())
       .map((item) => (item.node?.kind === "map" ? item.get("path") : item)),
   ];
-  return ["restic.env", "auth.json", ...paths.flatMap((path) => path.text() ?? [])];
+  const hook = parseAddressHook(root.get("x-flotilla").get("address_hook").text() ?? "");
+  return [
+    "restic.env",
+    "auth.json",
+    ...(hook ? [hook.file] : []),
+    ...paths.flatMap((path) => path.text() ?? []),
+  ];
 }
 
 /**
@@ -211,6 +217,7 @@ function convertGroup(
     if (text === undefined || parseAddress(text)) unit.add("X-Flotilla", "Address", text);
     else item.refuse("must be IP[/LENGTH] [INTERFACE], such as 192.0.2.50/24");
   }
+  writeAddressHook(unit, project);
   const delayMs = extension.get("failover_delay").duration();
   if (delayMs !== undefined && delayMs > 3_600_000)
     extension.get("failover_delay").refuse("must be at most 1h");
@@ -227,6 +234,23 @@ function convertGroup(
   unit.add("X-Flotilla", "MaxDataLoss", isUnlimited ? "infinity" : timeOf(project, "max_data_loss"));
   const secrets = writeBackup(unit, project);
   return [...unit.finish(`${project.name}.service`), ...secrets];
+}
+
+function writeAddressHook(unit: UnitWriter, project: Project): void {
+  const extension = project.root.get("x-flotilla");
+  const value = extension.get("address_hook");
+  const given = value.text(forms.line);
+  if (given === undefined) return;
+  const hook = parseAddressHook(given);
+  if (!hook)
+    return void value.refuse(
+      "must be the file name of a script, or hetzner:FILE, digitalocean:FILE or aws:FILE",
+    );
+  if (!extension.get("address").isSet) return void value.refuse("requires address");
+  const text = readSource(project, hook.file, value);
+  if (text === undefined) value.miss(`names ${project.files.label(hook.file)}, which does not exist`);
+  unit.attach(hook.file, text);
+  unit.add("X-Flotilla", "AddressHook", formatAddressHook({ ...hook, file: `${unit.stem}.${hook.file}` }));
 }
 
 function timeOf({ root }: Project, key: string): string | undefined {

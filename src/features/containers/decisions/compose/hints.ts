@@ -7,6 +7,7 @@ import { type Described, projectOf } from "../../options/compose.ts";
 const keys = new Map(
   Object.entries({
     Address: "x-flotilla.address",
+    AddressHook: "x-flotilla.address_hook",
     Data: "volumes",
     DataBackup: "x-flotilla.backup",
     DataBackupInterval: "x-flotilla.backup_interval",

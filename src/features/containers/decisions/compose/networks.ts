@@ -1,4 +1,4 @@
-import { parseAddress } from "../../../addresses/options.ts";
+import { isTranslated, parseAddress, parseAddressHook } from "../../../addresses/options.ts";
 import { keepsEarlierForm } from "./earlier.ts";
 import type { Project } from "./load.ts";
 import { literal, quote } from "./quoting.ts";
@@ -207,6 +207,7 @@ export function writePorts(unit: UnitWriter, { root }: Project, service: Value):
     .get("address")
     .texts()
     .map((text) => parseAddress(text)?.ip);
+  const hook = parseAddressHook(root.get("x-flotilla").get("address_hook").text() ?? "");
   const isPinned = root.get("x-flotilla").get("machine").isSet;
   const isHost = service.get("network_mode").text() === "host";
   if (isHost && service.get("ports").isSet) service.get("ports").warn("is ignored with network_mode: host");
@@ -228,6 +229,10 @@ export function writePorts(unit: UnitWriter, { root }: Project, service: Value):
     const isVirtual = virtual.includes(ip.replace(/[[\]]/g, ""));
     if (!isPinned && !isVirtual && !/^(|0\.0\.0\.0|127\..*|\[::1?\])$/.test(bound))
       item.warn("is bound to an address that other machines may lack after a failover; remove the address");
+    if (isVirtual && isTranslated(hook))
+      item.warn(
+        "is bound to an address that the provider translates, so it gets no clients; remove the address",
+      );
     if (outside === "53" && /^(|0\.0\.0\.0)$/.test(bound))
       item.warn(
         "collides with Podman's DNS server on port 53; set x-flotilla.address, and put that address before the port",
