@@ -53,6 +53,7 @@ export const introducedIn = {
   "supplied-programs": 12,
   "earlier-failures": 12,
   "slow-starts": 12,
+  "sync-volumes": 12,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

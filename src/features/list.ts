@@ -13,6 +13,7 @@ import { proxy } from "./proxy/feature.ts";
 import { readiness } from "./readiness/feature.ts";
 import { replicaSets } from "./replica-sets/feature.ts";
 import { rollouts } from "./rollouts/feature.ts";
+import { syncVolumes } from "./sync-volumes/feature.ts";
 import { volumes } from "./volumes/feature.ts";
 
 /** The layers, lowest first: a feature imports values only from those before it. The core calls their hooks in this order. */
@@ -20,6 +21,7 @@ export const features: readonly Feature[] = [
   volumes,
   addresses,
   datasets,
+  syncVolumes,
   artifacts,
   containers,
   replicaSets,
@@ -63,6 +65,7 @@ export const order: Order = {
     "dataWatch",
     "storages",
     "dataReturn",
+    "syncVolumes",
     // Deployment and maintenance
     "rollouts",
     "datasets",

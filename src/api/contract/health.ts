@@ -9,6 +9,7 @@ import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts"
 import { projectOf } from "../../features/containers/options/compose.ts";
 import type { BackupView } from "../../features/datasets/routes/backup-view.ts";
 import { poolProblem } from "../../features/datasets/routes/pool.ts";
+import { syncVolumeProblems } from "../../features/datasets/routes/volume-problems.ts";
 import { walArchiveProblems } from "../../features/datasets/routes/wal-archives.ts";
 import { escapeProblems } from "../../features/escapes/routes.ts";
 import { proxyProblems } from "../../features/proxy/routes/problems.ts";
@@ -243,6 +244,7 @@ export function findProblems(cluster: ClusterView, nowMs: number = Date.now()): 
     ...machines.flatMap((machine) => poolProblem(machine) ?? []),
     ...replicationProblems(cluster.units),
     ...escapeProblems(cluster.units),
+    ...cluster.units.flatMap(({ name, syncVolume }) => [...syncVolumeProblems(name, syncVolume)]),
     ...walArchiveProblems(cluster.units),
     ...members.flatMap((member) => certificateProblem(member, nowMs) ?? []),
     ...unitProblems(cluster),

@@ -51,6 +51,7 @@ export const problemKinds = {
   "backup-invalid": "critical",
   "volume-failed": "warning",
   "volume-degraded": "warning",
+  "volume-full": "critical",
   "backup-shared": "warning",
   "backup-slow": "info",
   "unit-moving": "info",

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { attachmentBytesMax, attachmentsMax } from "../../core/unit/attachment.ts";
 import { backupView } from "../../features/datasets/routes/backup-view.ts";
+import { volumeStatus } from "../../features/datasets/routes/volume-status.ts";
 import { proxyView } from "../../features/proxy/routes/contract.ts";
 import { replicationView } from "../../features/replica-sets/routes/contract.ts";
 import {
@@ -232,6 +233,7 @@ export const unitView = z.strictObject({
     .string()
     .nullable()
     .describe("the step that the unit is waiting for, such as `failover from m2: lease expires in 3.2 s`"),
+  syncVolume: volumeStatus.optional(),
   escapes: z
     .array(z.strictObject({ unit: z.string(), pid: z.int(), cgroup: z.string(), claim: z.string() }))
     .optional()

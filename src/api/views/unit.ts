@@ -29,6 +29,7 @@ import { healthFailureOf } from "../../features/health/state.ts";
 import { proxyOf } from "../../features/proxy/routes/view.ts";
 import { isSettled } from "../../features/replica-sets/decisions/status.ts";
 import { hasRestorePoint } from "../../features/rollouts/state/restore-points.ts";
+import { awaitedVolume } from "../../features/sync-volumes/controller/volumes.ts";
 import { storageConstraint } from "../../features/volumes/decisions.ts";
 import type { Observed, Reason, UnitView } from "../contract/unit.ts";
 import { refer } from "../routes/leading.ts";
@@ -211,6 +212,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
     replication: replicationOf(leader, name),
     proxy: proxyOf(leader, name),
     portWarning: leader.publishedPorts.warningOf(name) ?? leader.healthChecks.warningOf(name),
+    syncVolume: leader.syncVolumes.statusOf(name),
     escapes: leader.escapes.of(name),
     isWalArchiveFailing: leader.walArchives.isFailing(name) || undefined,
     isRepositoryShared: leader.snapshotCosts.isShared(name) || undefined,
@@ -407,6 +409,7 @@ function pendingFor(
   const first = home.waitsFor(name);
   if (first !== undefined && awaitedBy(view, name).includes(first))
     return `after ${startOrder.describe(first)}`;
+  if (first === awaitedVolume) return leader.syncVolumes.describeWait(name);
   if (isDelivery(first)) return `delivery of ${first}`;
   const retry = outlooks.find(({ pending }) => pending !== undefined)?.pending;
   if (retry !== undefined) return retry;

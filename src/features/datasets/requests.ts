@@ -1,6 +1,7 @@
 import type { Command } from "../../core/cluster/command.ts";
 import { callByAddress } from "../../core/cluster/machine-names.ts";
 import type { MachineRecord } from "../../core/cluster/state.ts";
+import { hooksOf } from "../../core/feature.ts";
 import { supports } from "../../core/format.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { asIf } from "../../core/leader/requests/checks.ts";
@@ -41,9 +42,11 @@ import {
 } from "./decisions/data-loss.ts";
 import {
   type Dataset,
+  type DirectoryRole,
   findDataset,
   formerLayout,
   isInPool,
+  layoutForVolume,
   layoutWithoutPool,
   poolLayout,
   refuseRelocation,
@@ -66,6 +69,27 @@ import { type DataStorage, derivedUnitsFor } from "./scripts/derived-units.ts";
 import { withEmbeddedPrograms } from "./scripts/supplied-programs.ts";
 import type { DatasetPaths } from "./state/dataset.ts";
 
+/** The image of a synchronous volume on one machine. */
+export interface VolumeCopy {
+  readonly machine: string;
+  readonly role: DirectoryRole;
+  readonly path: string;
+  readonly bytes: number | null;
+  /** Undefined if the image was not found. */
+  readonly remove: (() => Promise<void>) | undefined;
+}
+
+declare module "../../core/leader/requests/hooks.ts" {
+  interface RequestHooks {
+    /** The command that lets a service start, if it waits for a copy of its synchronous volume. */
+    acceptVolumeLoss?(leader: Leader, unit: string): Command | undefined;
+    volumeCopies?(leader: Leader, unit: string): Promise<VolumeCopy[]>;
+  }
+}
+
+export const volumeCopiesOf = async (leader: Leader, unit: string): Promise<VolumeCopy[]> =>
+  (await Promise.all(hooksOf("requests").map((hooks) => hooks.volumeCopies?.(leader, unit) ?? []))).flat();
+
 /** @throws FlotillaError `dataset-not-found` */
 export function datasetOf(view: View, unit: string): Dataset {
   const dataset = findDataset(view, unit);
@@ -77,7 +101,14 @@ export function datasetOf(view: View, unit: string): Dataset {
 
 /** Lets a service that waits for its newest data start without them. */
 export const acceptDataLoss = ({ leader }: RequestContext, unit: string, key: string): Promise<void> =>
-  proposeInTurn(leader, key, () => acceptLossCommand(leader.view, unit, key));
+  proposeInTurn(
+    leader,
+    key,
+    () =>
+      hooksOf("requests")
+        .map((hooks) => hooks.acceptVolumeLoss?.(leader, unit))
+        .find(Boolean) ?? acceptLossCommand(leader.view, unit, key),
+  );
 
 export const forgetDataset = ({ leader }: RequestContext, unit: string, key: string): Promise<void> =>
   proposeInTurn(leader, key, () => forgetCommand(leader, unit, key));
@@ -237,17 +268,25 @@ async function chooseDataStorage(
     const directories = savedDirectories(view.catalog, unit, former);
     refuseRepositoryInside(name, repository, directories);
     const obstacle = whyNotMounted(view, units, directories);
+    const forVolume = layoutForVolume(view, unit, former, directories);
+    if (forVolume && intoPool) throw layoutError(name, "they are on a synchronous volume", true);
+    if (forVolume && obstacle !== undefined)
+      throw new FlotillaError("data-layout", `the data cannot be on a synchronous volume: ${obstacle}`, {
+        at: name,
+      });
     if (obstacle !== undefined && (intoPool || directories.length > 1 || former?.mounts))
       throw layoutError(name, obstacle, intoPool);
-    const isMovable = obstacle === undefined && (!former || (intoPool && !isInPool(former)));
+    const isMovable = !forVolume && obstacle === undefined && (!former || (intoPool && !isInPool(former)));
     const pools = isMovable && (await ask(unit, poolQuestion));
     const isPooled = pools && areAllFound(pools);
     if (intoPool && isMovable && !isPooled) throw poolMissing(name);
-    const paths: DatasetPaths = isPooled
-      ? poolLayout(view, name, directories)
-      : former?.mounts
-        ? { directory: former.directory, mounts: directories }
-        : layoutWithoutPool(directories);
+    const paths: DatasetPaths =
+      forVolume ??
+      (isPooled
+        ? poolLayout(view, name, directories)
+        : former?.mounts
+          ? { directory: former.directory, mounts: directories }
+          : layoutWithoutPool(directories));
     const kept = isPooled ? "btrfs" : former && formerMethod(view, name, former.directory);
     const method = standby === "yes" ? (kept ?? (await probeMethod(ask, unit, paths))) : standby;
     const warning =

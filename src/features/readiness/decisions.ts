@@ -151,7 +151,10 @@ export function startCheckOf(view: View, name: string): StartCheck | undefined {
       ...(isInPool({ directory: dataset }) ? [pool] : []),
     ],
     setsOwner,
-    hasData: required.some(({ mount }) => mount) || isRestored(view, name),
+    hasData:
+      required.some(({ mount }) => mount) ||
+      isRestored(view, name) ||
+      unit.flotilla.data?.volumeBytes !== undefined,
   };
 }
 

@@ -1,5 +1,6 @@
 import type { Command } from "commander";
 import type { BodyOf, Client } from "../../../api/client/client.ts";
+import { describeProblem } from "../../../api/contract/problem.ts";
 import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../../../cli/arguments/change-options.ts";
 import { tellIfUnfinished, tellOnInterrupt, usageError } from "../../../cli/exit.ts";
 import { askForMachine, callMachine } from "../../../cli/machines/names.ts";
@@ -13,6 +14,7 @@ import { formatSize, formatTimeSpan } from "../../../core/unit/values.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { poolDirectory } from "../options/data.ts";
 import type { DataDirectoryView, DatasetView } from "../routes/data.ts";
+import { syncVolumeProblems } from "../routes/volume-problems.ts";
 import { requestBackup } from "./backup.ts";
 
 /** Machines may need this long to measure or delete large directories. */
@@ -69,9 +71,10 @@ const listing: Listing<Row> = {
 };
 
 function warningsOf(row: Row): string[] {
+  const ofVolume = [...syncVolumeProblems(row.name, row.volume)].map(describeProblem);
   const isChecked = row.path !== null && !row.unchecked.some(({ machine }) => machine.id === row.machine.id);
   return [
-    ...(row.waiting === null ? [] : [row.waiting]),
+    ...(row.waiting === null ? ofVolume : [row.waiting]),
     ...(isChecked && !row.isFound ? [`${locate(row)} was not found`] : []),
     ...row.unchecked.map(({ problem }) => `the list may be incomplete: ${problem}`),
   ];
@@ -115,7 +118,9 @@ export async function importData(
   command: Command,
 ): Promise<void> {
   const session = await openSession(command);
-  const { name, directories } = await fetchDataset(session, given);
+  const { name, directories, volume } = await fetchDataset(session, given);
+  if (volume)
+    return print(`${name} has a synchronous volume; to move its data, change DataStandby= and apply it`);
   // After a failed import, the newest data are also listed at their former place.
   const candidates = directories.filter(({ role }) => role === "newest");
   const newest = candidates.find((one) => !isInPool(one)) ?? candidates[0];

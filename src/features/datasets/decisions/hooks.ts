@@ -11,7 +11,7 @@ const LOSS_RESERVE_MS = 10_000;
 
 export const hooks: DecisionHooks = {
   defaultDelayS: ({ flotilla }, { hasDataDelay }) =>
-    flotilla.data && hasDataDelay ? dataDelayS(flotilla) : undefined,
+    flotilla.data && !flotilla.data.volumeBytes && hasDataDelay ? dataDelayS(flotilla) : undefined,
   checkPlacement: dataRefusals,
   scoreMachines: preferData,
   dataMachine: ({ state }, unit) => state.newestData.get(unit)?.machine,

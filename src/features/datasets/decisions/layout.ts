@@ -4,7 +4,7 @@ import type { View } from "../../../core/schedule/view.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { isBelow } from "../../../core/unit/values.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { derivedNames, poolDirectory } from "../options/data.ts";
+import { datasetInVolume, derivedNames, poolDirectory, volumeNameIn } from "../options/data.ts";
 import { instancesOf } from "../options/replica-set.ts";
 import type { DatasetPaths, NewestData } from "../state/dataset.ts";
 import { machineOfPrimary } from "../state/replica-set.ts";
@@ -74,13 +74,47 @@ export function layoutWithoutPool(directories: readonly string[]): DatasetPaths 
   return directories.length > 1 ? { directory: `${directory}.dataset`, mounts: directories } : { directory };
 }
 
-/** A directory of the pool that no other dataset has. A renamed service keeps the directory of its former name. */
-export function poolLayout(view: View, service: string, mounts: readonly string[]): DatasetPaths {
+/** A directory that no other dataset has. A renamed service keeps the directory of its former name. */
+function unusedDirectory(view: View, service: string, pathOf: (name: string) => string): string {
   const others = [...view.state.newestData].filter(([name]) => name !== service);
   const taken = new Set(others.map(([, { paths }]) => paths?.directory));
-  let directory = `${poolDirectory}/${service}`;
-  for (let number = 2; taken.has(directory); number++) directory = `${poolDirectory}/${service}-${number}`;
-  return { directory, mounts };
+  let directory = pathOf(service);
+  for (let number = 2; taken.has(directory); number++) directory = pathOf(`${service}-${number}`);
+  return directory;
+}
+
+export const poolLayout = (view: View, service: string, mounts: readonly string[]): DatasetPaths => ({
+  directory: unusedDirectory(view, service, (name) => `${poolDirectory}/${name}`),
+  mounts,
+});
+
+/**
+ * The layout of data that are to be on a synchronous volume, or leave one; otherwise undefined.
+ * @throws FlotillaError `data-relocated`
+ */
+export function layoutForVolume(
+  view: View,
+  { name, flotilla }: Unit,
+  former: DatasetPaths | undefined,
+  mounts: readonly string[],
+): DatasetPaths | undefined {
+  const wasInside = volumeNameIn(former?.directory) !== undefined;
+  const isInside = flotilla.data?.volumeBytes !== undefined;
+  if (wasInside === isInside) return isInside && former ? { directory: former.directory, mounts } : undefined;
+  if (former && !ownLayout(view, name))
+    throw new FlotillaError(
+      "data-relocated",
+      `${name} would not find the data of its former name in ${former.directory}`,
+      {
+        at: name,
+        hint: "apply the new name first, and change DataStandby= afterwards",
+      },
+    );
+  if (isInside) return { directory: unusedDirectory(view, name, datasetInVolume), mounts };
+  // If they never arrived in the volume, they stay where they are.
+  const { paths } = view.state.newestData.get(name) ?? {};
+  const isOutside = paths?.mounts && volumeNameIn(paths.directory) === undefined;
+  return { directory: isOutside ? paths.directory : `${mounts[0]}.dataset`, mounts };
 }
 
 /** Why the units that an earlier release derived for a service need `flotillactl backup upgrade`. */
@@ -128,7 +162,7 @@ export function refuseRelocation(view: View, { name, flotilla }: Unit): void {
   );
 }
 
-type DirectoryRole = "newest" | "replica" | "snapshots" | "superseded" | "set-aside";
+export type DirectoryRole = "newest" | "replica" | "snapshots" | "superseded" | "set-aside";
 
 /** The record of a service's data, or that of a replica set in the same terms. */
 export interface Dataset extends NewestData {

@@ -10,7 +10,7 @@ import { refusals } from "../../../core/schedule/constraint.ts";
 import { failoverTargetOf, rank } from "../../../core/schedule/schedule.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { type Attachment, fileMode } from "../../../core/unit/attachment.ts";
-import { archivedBy } from "../options/data.ts";
+import { archivedBy, volumeNameIn } from "../options/data.ts";
 import type { DatasetPaths, NewestData, Superseded } from "../state/dataset.ts";
 import { pinHoldersOf } from "../state/pins.ts";
 import { declaredPaths, maxDataLossMs } from "./data-loss.ts";
@@ -114,7 +114,9 @@ export function decideDataset(now: Situation, unit: string): Verdict<Command> {
   if (!dataset || !supports(view.state, "datasets")) return {};
   // The files of a resubmitted service count only after the service has run with them.
   const paths = !dataset.paths || isCurrent(view, unit, dataset) ? declaredPaths(view, unit) : undefined;
-  if (paths && JSON.stringify({ ...dataset.paths, ...paths }) !== JSON.stringify(dataset.paths))
+  // A synchronous volume records its own paths, when the data have arrived.
+  const isRecordable = paths && !(dataset.paths && volumeNameIn(paths.directory));
+  if (isRecordable && JSON.stringify({ ...dataset.paths, ...paths }) !== JSON.stringify(dataset.paths))
     return { task: { kind: "dataset-paths", unit, paths } };
   if (isCurrent(view, unit, dataset)) return decideReplication(now, unit, dataset);
   const isLeaving = view.catalog.group(unit).some((name) => view.placedOn(dataset.machine).has(name));

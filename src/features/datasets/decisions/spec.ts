@@ -4,7 +4,7 @@ import { hasLine } from "../../../core/unit/file.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { BackupOptions } from "../options/backup.ts";
-import { archivedBy, derivedNames } from "../options/data.ts";
+import { archivedBy, derivedNames, volumeNameIn } from "../options/data.ts";
 import { dataKinds } from "../options/kinds.ts";
 import type { DatasetPaths } from "../state/dataset.ts";
 
@@ -15,7 +15,7 @@ import type { DatasetPaths } from "../state/dataset.ts";
 export interface DatasetSpec {
   /** It has a backup or restore unit. */
   readonly isManaged: boolean;
-  /** It starts from its latest snapshot wherever it is placed, because no mount brings its data along. */
+  /** It starts from its latest snapshot wherever it is placed, because no mount or volume brings its data along. */
   readonly isRestored: boolean;
   /** The first of its backup units. */
   readonly backupUnit: string | undefined;
@@ -75,8 +75,11 @@ function readSpec(catalog: Catalog, service: string, names: readonly string[]): 
     const { type, volume } = catalog.get(name) ?? {};
     return type === "mount" && volume?.access !== "local";
   };
+  const directory = settings.find((one) => one.backupDirectory)?.backupDirectory;
   const isRestored =
-    restores.length > 0 && !restores.some(({ name }) => [...catalog.requirements(name)].some(bringsData));
+    restores.length > 0 &&
+    volumeNameIn(directory) === undefined &&
+    !restores.some(({ name }) => [...catalog.requirements(name)].some(bringsData));
   const limitsMs = isRestored
     ? settings.flatMap((one) => one.maxDataLossMs ?? one.backup?.maxAgeMs ?? [])
     : [];
@@ -89,7 +92,7 @@ function readSpec(catalog: Catalog, service: string, names: readonly string[]): 
         ({ name, flotilla }) => flotilla.backup?.isForStopped && !catalog.requirements(name).has(service),
       )
       .map(({ name }) => name),
-    directory: settings.find((one) => one.backupDirectory)?.backupDirectory,
+    directory,
     mounts: settings.find((one) => one.backupMounts)?.backupMounts,
     standby: backups.find(({ flotilla }) => flotilla.backup?.isForMachine)?.flotilla.backup,
     standbyRepository: settings.find(({ backup }) => backup?.isForMachine)?.backup?.repository,
@@ -166,7 +169,9 @@ export function backupRolesOf({ state, catalog }: View, name: string): BackupRol
   const [by, another] = backupUnits;
   if (by === undefined)
     throw new FlotillaError("backup-none", `${name} has no backup unit`, {
-      hint: "add Data= with DataBackup= or DataStandby=yes to the service's [X-Flotilla]; for an instance, see flotillactl templates backup.service",
+      hint: catalog.get(unit)?.flotilla.data
+        ? "a synchronous volume keeps no snapshots; add DataBackup="
+        : "add Data= with DataBackup= or DataStandby=yes to the service's [X-Flotilla]; for an instance, see flotillactl templates backup.service",
     });
   if (another !== undefined)
     throw new FlotillaError(

@@ -9,7 +9,7 @@ import {
   warn,
   wordsOf,
 } from "../../../core/unit/parse-context.ts";
-import { normalizePath, parseBoolean, parseTimeSpan } from "../../../core/unit/values.ts";
+import { normalizePath, parseBoolean, parseSize, parseTimeSpan } from "../../../core/unit/values.ts";
 import { kindNames } from "./kinds.ts";
 
 export type StandbyMethod = "restic" | "btrfs";
@@ -23,6 +23,8 @@ export interface DataOptions {
   readonly kind: string;
   /** How snapshots reach a standby machine. `yes`: the leader chooses; undefined: there is no standby. */
   readonly standby: StandbyMethod | "yes" | undefined;
+  /** With DataStandby=sync, which takes no snapshots: the least size of the volume. */
+  readonly volumeBytes?: number;
   /** Undefined: there is only a standby, or the secret file names the repository. */
   readonly repository: string | undefined;
   /** Only a repository and DataStandby=restic need one. */
@@ -38,6 +40,19 @@ export interface DataOptions {
 
 /** Where bootstrap mounts the btrfs pool of a machine. */
 export const poolDirectory = "/var/lib/flotilla-pool";
+
+/** The dataset on a synchronous volume, whose mount point has the volume's name. */
+export const datasetInVolume = (name: string): string => `/var/lib/flotilla-sync/${name}/data`;
+
+export const volumeNameIn = (dataset = ""): string | undefined =>
+  /^\/var\/lib\/flotilla-sync\/([^/]+)\/data$/.exec(dataset)?.[1];
+
+/** A synchronous volume without DataBackup= has no backup unit and no timer. */
+export const hasSnapshots = ({ volumeBytes, secret }: DataOptions): boolean =>
+  volumeBytes === undefined || secret !== undefined;
+
+const VOLUME_BYTES_MIN = 512 * 2 ** 20;
+const ARCHIVE_MS = 900_000;
 
 const section = "X-Flotilla";
 const defaultKeep = ["--keep-last=20", "--keep-hourly=24", "--keep-daily=14"];
@@ -66,8 +81,10 @@ export const archivedBy = (unit: string): string | undefined =>
   /^flotilla-archive@(.+\.service)$/.exec(unit)?.[1];
 
 /** Members of earlier formats would refuse the declaration. */
-export const formatOfData = (data: DataOptions): number =>
-  data.standby === "yes" || data.archiveMs !== undefined ? introducedIn.archives : firstFormat;
+export function formatOfData(data: DataOptions): number {
+  if (data.volumeBytes !== undefined) return introducedIn["sync-volumes"];
+  return data.standby === "yes" || data.archiveMs !== undefined ? introducedIn.archives : firstFormat;
+}
 
 /** @throws FlotillaError `flotilla-option-invalid` */
 export const readData = (ctx: OptionContext): DataOptions | undefined => readDeclaration(ctx, false);
@@ -89,10 +106,12 @@ function readDeclaration(ctx: OptionContext, isReplicated: boolean): DataOptions
   const backup =
     readOption(ctx, "DataBackup", (text) => (/^(\/|\w+:)./.test(text) ? text : parseSwitch(text))) ||
     undefined;
-  const standby =
-    readOption(ctx, "DataStandby", (text) =>
-      text === "restic" || text === "btrfs" ? text : parseSwitch(text),
-    ) || undefined;
+  const standby = readOption(ctx, "DataStandby", parseStandby) || undefined;
+  const isSync = typeof standby === "number";
+  if (isSync && isReplicated)
+    throw refuse("a replica set already replicates every write", "remove DataStandby=sync");
+  if (isSync && standby < VOLUME_BYTES_MIN)
+    throw refuse("a synchronous volume needs at least 512M", "for example DataStandby=sync 10G");
   if (backup === undefined && standby === undefined && !isReplicated)
     throw refuse(
       "Data= requires DataBackup=, DataStandby= or both",
@@ -120,15 +139,25 @@ function readDeclaration(ctx: OptionContext, isReplicated: boolean): DataOptions
       "btrfs snapshots are atomic, and the last 20 are kept",
     );
   const secret = readOption(ctx, "DataSecret", (text) => /^\w[\w.-]*$/.exec(text)?.[0]) ?? "restic.env";
+  const intervalMs = readOption(ctx, "DataInterval", parseInterval);
   return {
     directory,
     directories,
     kind: readOption(ctx, "DataKind", (text) => kindNames.find((kind) => kind === text)) ?? "files",
-    standby,
     repository: backup === "yes" ? undefined : backup,
     secret: backup || standby === "restic" ? secret : undefined,
-    intervalMs: readOption(ctx, "DataInterval", parseInterval) ?? 60_000,
-    archiveMs: backup && standby ? (archiveMs ?? 900_000) : undefined,
+    ...(isSync
+      ? {
+          volumeBytes: standby,
+          standby: undefined,
+          intervalMs: archiveMs ?? ARCHIVE_MS,
+          archiveMs: undefined,
+        }
+      : {
+          standby,
+          intervalMs: intervalMs ?? 60_000,
+          archiveMs: backup && standby ? (archiveMs ?? ARCHIVE_MS) : undefined,
+        }),
     keep: readKeep(ctx) ?? defaultKeep,
     hooks,
   };
@@ -145,6 +174,13 @@ function readAll<T>(ctx: OptionContext, key: string, parse: (text: string) => T 
 }
 
 const parseSwitch = (text: string): "yes" | false | undefined => parseBoolean(text) && "yes";
+
+/** A number is the size of a synchronous volume. */
+function parseStandby(text: string): DataOptions["standby"] | number | false {
+  const [sync, size = "2G"] = /^sync(?:\s+(\S+))?$/.exec(text) ?? [];
+  if (sync) return parseSize(size) || undefined;
+  return text === "restic" || text === "btrfs" ? text : parseSwitch(text);
+}
 
 const parseDirectory = (text: string): string | undefined =>
   normalizePath(text) === "/" ? undefined : normalizePath(text);

@@ -16,7 +16,7 @@ import {
   variableOf,
   warnOfRepositoryPassword,
 } from "./backup.ts";
-import { type DataOptions, derivedNames, formatOfData, isDerived, readData } from "./data.ts";
+import { type DataOptions, derivedNames, formatOfData, hasSnapshots, isDerived, readData } from "./data.ts";
 import { describeKinds, kindNames } from "./kinds.ts";
 import {
   readExemptPaths,
@@ -105,11 +105,11 @@ const dataOptions: readonly FlotillaOption[] = [
   },
   {
     name: "DataStandby",
-    value: "yes|no|btrfs|restic",
-    example: "DataStandby=yes (or btrfs, restic)",
+    value: "yes|no|btrfs|restic|sync [SIZE]",
+    example: "DataStandby=yes (or btrfs, restic, sync, sync 10G)",
     meaning:
       "Replicates Data= to the disk of the failover target. yes uses btrfs if the directory is in the pool or on btrfs on every eligible machine, and " +
-      "otherwise restic. It can be combined with DataBackup=.",
+      "otherwise restic. sync mirrors every write, on a volume of at least SIZE (default: 2G). It can be combined with DataBackup=.",
     hasNewSpelling: isOff,
   },
   {
@@ -250,11 +250,12 @@ export const hooks: OptionHooks = {
   partsOf({ name, flotilla: { data } }) {
     if (!data) return [];
     const { restore, timer, archiveTimer } = derivedNames(name);
+    if (!hasSnapshots(data)) return [restore];
     return [restore, timer, ...(data.archiveMs ? [archiveTimer] : [])];
   },
   // Only their timers start them.
   alsoOwnedBy({ name, flotilla: { data } }) {
-    if (!data) return [];
+    if (!data || !hasSnapshots(data)) return [];
     const { backup, archive } = derivedNames(name);
     return [backup, ...(data.archiveMs ? [archive] : [])];
   },

@@ -19,9 +19,10 @@ import { linkTo } from "../controller/hooks.ts";
 import { maxDataLossMs } from "../decisions/data-loss.ts";
 import { type Dataset, isInPool, roleOf, userOf } from "../decisions/layout.ts";
 import { whyWaiting } from "../decisions/placement.ts";
-import { poolDirectory } from "../options/data.ts";
+import { poolDirectory, volumeNameIn } from "../options/data.ts";
 import { instancesOf } from "../options/replica-set.ts";
-import { acceptDataLoss, datasetOf, forgetDataset, recordImport } from "../requests.ts";
+import { acceptDataLoss, datasetOf, forgetDataset, recordImport, volumeCopiesOf } from "../requests.ts";
+import { volumeStatus } from "./volume-status.ts";
 
 const dataDirectory = z.strictObject({
   role: z
@@ -46,6 +47,7 @@ const datasetView = z.strictObject({
     .describe("`unused`: the service is not placed; `orphaned`: the service was destroyed"),
   waiting: z.string().nullable().describe("why the service is waiting for its data"),
   maxDataLossMs: z.number().nullable().describe("null if there is no limit"),
+  volume: volumeStatus.optional(),
   directories: z.array(dataDirectory),
   unchecked: z
     .array(z.strictObject({ machine: machineRef, problem: z.string() }))
@@ -167,6 +169,16 @@ async function deleteDirectory(
 ): Promise<void> {
   const { view } = leading.leader;
   const { paths, isMarked } = datasetOf(view, unit);
+  const copy = (await volumeCopiesOf(leading.leader, unit)).find(
+    (one) => one.machine === machine && one.path === path,
+  );
+  if (copy?.remove) {
+    await confirmed(leading);
+    if (view.state.units.has(unit) && (copy.role === "newest" || copy.role === "replica"))
+      throw inUse(path, machine, unit);
+    leading.leader.clients.expectWaiting(key);
+    return copy.remove();
+  }
   // Without a backup or restore unit, the directory is only a guess from the service's file.
   if (!paths || !isMarked)
     throw new FlotillaError("dataset-unmanaged", `the cluster does not manage the files of ${unit}`, {
@@ -185,14 +197,16 @@ async function deleteDirectory(
       },
     );
   const user = userOf(view, unit, machine, found);
-  if (user !== undefined)
-    throw new FlotillaError(
-      "dataset-in-use",
-      `${path} on machine ${machine} is in use by ${user} and was not deleted`,
-    );
+  if (user !== undefined) throw inUse(path, machine, user);
   leading.leader.clients.expectWaiting(key);
   await link.deleteData(paths.directory, found);
 }
+
+const inUse = (path: string, machine: string, user: string): FlotillaError =>
+  new FlotillaError(
+    "dataset-in-use",
+    `${path} on machine ${machine} is in use by ${user} and was not deleted`,
+  );
 
 /** Combines the record of a dataset with the directories that the machines report now. */
 async function viewDataset(leading: Leading, name: string): Promise<DatasetView> {
@@ -202,7 +216,10 @@ async function viewDataset(leading: Leading, name: string): Promise<DatasetView>
   const set = replicaSets.get(name);
   const services = set ? instancesOf(name) : [name];
   const unchecked: DatasetView["unchecked"][number][] = [];
-  const asked = dataset.isMarked ? [...machines.keys()].sort() : [dataset.machine];
+  const asked =
+    dataset.isMarked || volumeNameIn(dataset.paths?.directory)
+      ? [...machines.keys()].sort()
+      : [dataset.machine];
   const lists = asked.map((id) =>
     directoriesOn(leading, dataset, id).catch((error: unknown) => {
       unchecked.push({
@@ -212,9 +229,18 @@ async function viewDataset(leading: Leading, name: string): Promise<DatasetView>
       return [];
     }),
   );
-  const found = (await Promise.all(lists)).flat();
+  const copies = (await volumeCopiesOf(leading.leader, name)).map(({ machine, remove, ...copy }) => ({
+    ...copy,
+    machine: machineRefOf(leading, machine),
+    isFound: remove !== undefined,
+    modifiedAt: null,
+  }));
+  const volume = leading.leader.syncVolumes.statusOf(name);
+  // The images of a volume stand for the directory inside it.
+  const isInVolume = (path: string | null | undefined): boolean => volumeNameIn(path ?? "") !== undefined;
+  const found = [...(await Promise.all(lists)).flat().filter(({ path }) => !isInVolume(path)), ...copies];
   const onRecord = (role: "newest" | "replica", id?: string, path?: string): DataDirectoryView[] =>
-    id === undefined || found.some((one) => one.role === role && one.machine.id === id)
+    id === undefined || isInVolume(path) || found.some((one) => one.role === role && one.machine.id === id)
       ? []
       : [
           {
@@ -226,12 +252,13 @@ async function viewDataset(leading: Leading, name: string): Promise<DatasetView>
             modifiedAt: null,
           },
         ];
-  const waiting = whyWaiting(view, name);
-  const limitMs = set ? 0 : maxDataLossMs(view, name);
+  const waiting = volume?.state === "waiting" ? volume.problem : whyWaiting(view, name);
+  const limitMs = set || volume ? 0 : maxDataLossMs(view, name);
   const idle = services.some((unit) => units.has(unit)) ? "unused" : "orphaned";
   return {
     name,
-    state: services.some((unit) => placements.has(unit)) ? "in-use" : waiting ? "waiting" : idle,
+    state: waiting ? "waiting" : services.some((unit) => placements.has(unit)) ? "in-use" : idle,
+    ...(volume && { volume }),
     waiting: waiting ? nameMachines(waiting, machines) : null,
     maxDataLossMs: Number.isFinite(limitMs) ? limitMs : null,
     directories: [

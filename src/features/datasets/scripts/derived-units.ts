@@ -2,7 +2,7 @@ import { type GivenFile, parseUnitWith, type Unit } from "../../../core/unit/uni
 import { parentPath } from "../../../core/unit/values.ts";
 import { quote, quoteExec } from "../../../template/filter.ts";
 import { REPLICA_PASSWORD } from "../decisions/replica-checks.ts";
-import { type DataOptions, derivedNames, type StandbyMethod } from "../options/data.ts";
+import { type DataOptions, derivedNames, hasSnapshots, type StandbyMethod } from "../options/data.ts";
 import { dataKinds } from "../options/kinds.ts";
 import type { DatasetPaths } from "../state/dataset.ts";
 import { BTRFS_SCRIPT, programInput } from "./supplied-programs.ts";
@@ -39,6 +39,7 @@ export function derivedUnitsFor(
     parseUnitWith(part, head + text, files);
   const restoreUnit = data.archiveMs === undefined ? method : withArchive(data, method, store);
   const stored = { ...data, ...paths };
+  if (!hasSnapshots(data)) return [unit(names.restore, restoreText(name, stored, withoutSnapshots(name)))];
   const units = [
     unit(names.restore, restoreText(name, stored, restoreUnit), restoreUnit.files),
     unit(names.backup, backupText(name, name, stored, data.intervalMs, method), method.files),
@@ -204,6 +205,16 @@ ExecStart=/bin/bash $BACKUP_SCRIPT save`,
   files: [],
 });
 
+/** The restore unit then only mounts the directories. */
+const withoutSnapshots = (service: string): Method => ({
+  standby: undefined,
+  lock: lockOf(service),
+  both: `Environment=BACKUP_TAG=${tagOf(service)}`,
+  restore: "ExecStart=/bin/true",
+  backup: "",
+  files: [],
+});
+
 const isBtrfs = ({ standby }: Method): boolean => standby === "btrfs";
 
 /** Puts a step that reads the repository before the restore from the standby. */
@@ -240,9 +251,8 @@ ${method.both}`,
   ].join("\n");
 
 function restoreText(service: string, data: StoredData, method: Method): string {
-  const besideBtrfs = data.mounts && "mount";
-  const program =
-    data.archiveMs !== undefined ? "restore-archive" : isBtrfs(method) ? besideBtrfs : "restore";
+  const alone = hasSnapshots(data) && !isBtrfs(method) ? "restore" : data.mounts && "mount";
+  const program = data.archiveMs === undefined ? alone : "restore-archive";
   const mounting = `ExecStartPre=${call("import_paths")}\nExecStartPost=${call("mount_paths")}\n`;
   const parents = data.mounts?.map((path) => parentPath(path) ?? "/") ?? [];
   return `[Unit]

@@ -46,6 +46,32 @@ make_dataset() {
   chmod 700 "$1"
 }
 
+is_in_volume() { [ "${1#/var/lib/flotilla-sync/}" != "$1" ]; }
+
+# The leader mounts a synchronous volume. After an expired lease, it may have to do so again.
+await_volume() {
+  is_in_volume "$1" || return 0
+  for _ in $(seq 300); do
+    ! mountpoint -q "${1%/*}" || return 0
+    sleep 0.2
+  done
+  fail restore-no-volume "the volume is not mounted at ${1%/*}: see flotillactl data list"
+}
+
+# make_room BYTES asks the leader to grow the synchronous volume of the dataset, and fails if that does not happen.
+make_room() (
+  volume=${BACKUP_DIRECTORY%/*} needed=$(($1 + $1 / 8))
+  wanted=/run/flotilla-sync/${volume##*/}.wanted
+  trap 'rm -f "$wanted"' EXIT
+  for _ in $(seq 60); do
+    [ $(($(stat -f -c '%a * %S' "$volume"))) -lt $needed ] || exit 0
+    echo $(($(stat -f -c '(%b - %f) * %S' "$volume") + needed)) >"$wanted"
+    systemctl start --no-block flotilla-sync-event.service
+    sleep 1
+  done
+  fail restore-no-room "the volume cannot grow for $(($1 / 1048576)) MiB more: make room in /var/lib on both of its machines"
+)
+
 # complete_path RESTORED PATH. A directory that was declared after the snapshot keeps its contents.
 complete_path() {
   [ -n "${BACKUP_MOUNTS:-}" ] && [ ! -e "$1$2" ] && [ -d "$BACKUP_DIRECTORY$2" ] || return 0

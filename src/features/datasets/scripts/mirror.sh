@@ -90,6 +90,8 @@ mark_changed_files() {
 has_room() {
   [ "$(id -u)" = 0 ] && command -v tar >/dev/null && mkdir -p "$place" && chmod 700 "$place" && mkdir -p "$place/data" || return 1
   list_tree "$place/data" mirror
+  # On a synchronous volume, which also grows, the mirror shares its blocks with the data.
+  if is_in_volume "$place"; then [ $(($(stat -f -c '10 * %a / %b' "$place"))) -gt 0 ]; return; fi
   stat -f -c '%a %b %S' "$place" | awk '
     NR == 1 { free = ($1 - $2 / 10) * $3; next }
     { free -= (FILENAME ~ /mirror$/ ? -1 : 1) * ($4 + 4096) }

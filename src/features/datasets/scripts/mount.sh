@@ -15,12 +15,18 @@ set_aside() {
 # Such a mount would be copied into the dataset, or detached together with the directory.
 refuse_mount_below() { ! has_mount_below "$1" || fail restore-mount-point "a file system is mounted below $1: mount it elsewhere"; }
 
-# Without a pool, several directories share the dataset FIRST.dataset. An import into the pool then reads from there.
+# find_outgrown SUFFIX PATH looks for a former dataset. Without a pool, several directories share FIRST.dataset.
 find_outgrown() {
-  [ -d "$1.dataset" ] && [ "$1.dataset" != "$dataset" ] || return 0
-  expect_no_link "$1.dataset"
-  each_path unmount_path "$1.dataset"
-  if is_newest "$1.dataset"; then outgrown=$1.dataset former=$1.dataset; else set_aside "$1.dataset"; fi
+  set -- "$2$1"
+  [ -d "$1" ] && [ "$1" != "$dataset" ] || return 0
+  expect_no_link "$1"
+  each_path unmount_path "$1"
+  if is_newest "$1"; then outgrown=$1 former=$1; else set_aside "$1"; fi
+}
+
+# A synchronous volume has every write, so an empty directory there was emptied by the service.
+is_emptied() {
+  is_in_volume "$1" && [ -d "$1" ] && [ -e "$1.flotilla-stay" ] && ! holds_data "$1" && is_newest "$1"
 }
 
 check_path() {
@@ -40,6 +46,7 @@ import_path() {
   mkdir -p "$dataset$1"
   if [ "$(stat -c %d "$source")" = "$(stat -c %d "$dataset")" ]; then mv -T "$source" "$dataset$1"
   else
+    ! is_in_volume "$dataset" || make_room "$(du -sB1 "$source" | cut -f1)"
     cp -aT --reflink=auto "$source" "$dataset/.importing" || {
       rm -rf "$dataset/.importing"
       fail restore-import "$source could not be copied to $dataset, and is unchanged: make room, and start the service again"
@@ -57,13 +64,22 @@ import_paths() {
   case $dataset in
     /var/lib/flotilla-pool/*) mountpoint -q "${dataset%/*}" || fail restore-no-pool "this machine has no pool: run flotillactl bootstrap" ;;
   esac
+  await_volume "$dataset"
+  await_volume "${BACKUP_FORMER:-}"
   expect_no_link "$dataset"
   each_path refuse_mount_below
   unmount_paths
-  each_path find_outgrown
+  each_path find_outgrown .dataset
+  find_outgrown "" "${BACKUP_FORMER:-}"
   each_path check_path
   mkdir -p "${dataset%/*}"
   rm -rf "$dataset/.importing"
+  if [ -z "$former" ] && is_emptied "$dataset"; then
+    # A bare number confirms an empty directory: see restore-guard.sh.
+    number=$(placement_of "$dataset")
+    echo "$number" >>"$dataset.flotilla-stay"
+    return
+  fi
   [ ! -d "$dataset" ] || holds_data "$dataset" || find "$dataset" -mindepth 1 -type d -empty -delete
   if ! holds_data "$dataset" || ! is_newest "$dataset"; then
     [ -n "$former" ] || return 0

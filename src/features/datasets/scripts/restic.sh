@@ -104,3 +104,10 @@ create_repository() {
   [ -n "${BACKUP_COPY:-}" ] || case $RESTIC_REPOSITORY in /* | local:*) expect_mounted "${RESTIC_REPOSITORY#local:}" ;; esac
   query init --quiet
 }
+
+statistic() { echo "$statistics" | grep -o "$1\":[0-9]*" | cut -d: -f2 | grep . || echo 0; }
+
+restic_size() {
+  statistics=$(restic stats "$@" --no-lock --json) || return
+  echo $(($(statistic total_size) + 4096 * $(statistic total_file_count)))
+}

@@ -13,6 +13,7 @@ restore() {
       echo "$directory already contains data: skipping the restore"
       return
     fi
+    ! is_emptied "$directory" || return 0
     # BACKUP_COPY is set but empty until the cluster has chosen a standby.
     if [ -z "${BACKUP_COPY-unset}" ]; then echo "no standby has a replica yet: skipping the restore"; return; fi
   fi
@@ -58,6 +59,7 @@ report_problem() {
 # download SNAPSHOT TAGS
 download() {
   rm -rf "$staging" && mkdir -p "${staging%/*}/" || return
+  if is_in_volume "$directory"; then size=$(restic_size "$1" --tag="$2") && make_room "$size" || return; fi
   if [ -n "${BACKUP_MOUNTS:-}" ]; then make_dataset "$staging"; else mkdir -m 700 "$staging"; fi &&
     restore_snapshot "$1" --no-lock --tag="$2" --path="$(first_path)" --target="$staging"
 }

@@ -349,6 +349,8 @@ function forgetDataset(ctx: ApplyContext, { unit }: { unit: string }): Answer {
   const dataset = ctx.state.newestData.get(unit);
   if (!dataset) return notFound(unit);
   ctx.state.newestData.delete(unit);
+  for (const [name, volume] of ctx.state.syncVolumes)
+    if (volume.unit === unit) ctx.state.syncVolumes.delete(name);
   ctx.changes.units.add(unit);
   ctx.tell({ kind: "data-forgotten", unit, latest: locationOf(dataset) });
   return done();

@@ -12,10 +12,3 @@ restic_list() {
   printf '%s\n' "$listing"
   printf '%s\n' "$listing" | order_snapshots | cut -d' ' -f4,6
 }
-
-statistic() { echo "$statistics" | grep -o "$1\":[0-9]*" | cut -d: -f2 | grep . || echo 0; }
-
-restic_size() {
-  statistics=$(restic stats "$1" --no-lock --json) || return
-  echo $(($(statistic total_size) + 4096 * $(statistic total_file_count)))
-}

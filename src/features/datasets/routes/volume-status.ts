@@ -1,0 +1,16 @@
+import { z } from "zod";
+import type { Of } from "../../../api/contract/common.ts";
+
+export const volumeStatus = z
+  .strictObject({
+    state: z.enum(["creating", "mirrored", "degraded", "rebuilding", "waiting"]),
+    copies: z.int().describe("how many copies have every acknowledged write"),
+    bytes: z.number(),
+    usedBytes: z.number().nullable().describe("null while it is not mounted"),
+    isFull: z.boolean().describe("it is nearly full, and cannot grow"),
+    progress: z.int().nullable().describe("of a rebuild, in percent"),
+    problem: z.string().nullable(),
+  })
+  .describe("the volume of a service with DataStandby=sync");
+
+export type VolumeStatus = Of<typeof volumeStatus>;

@@ -1,0 +1,46 @@
+import type { Copy, SyncVolume } from "../state.ts";
+import type { DiskState, Report } from "./transitions.ts";
+
+/** A report with the figures that the state machine does not need. */
+export interface FullReport extends Report {
+  /** The size that the file system has grown to. */
+  readonly bytes: number;
+  /** 0 if the file system was not measured. */
+  readonly usedBytes: number;
+  readonly availableBytes: number;
+  /** What will be in use after an import or a restore that waits for room. */
+  readonly wantedBytes: number;
+  readonly unsyncedBytes: number;
+  readonly problem: string | undefined;
+}
+
+export interface StoredCopy extends Copy {
+  readonly name: string;
+  readonly isUp: boolean;
+  readonly disk: DiskState;
+  readonly bytes: number;
+  /** The volume's record when this copy last received an order. */
+  readonly record: SyncVolume | undefined;
+}
+
+/** What a machine has of all volumes, and whether it can take another. */
+export interface Survey {
+  readonly missing: readonly string[];
+  readonly isPrivate: boolean;
+  readonly freeBytes: number;
+  readonly copies: readonly StoredCopy[];
+}
+
+/** What this leader knows about one volume from its present connections. */
+export interface Observations {
+  /** For how long the volume has made no progress. */
+  readonly stalledMs: number;
+  reportOf(machine: string): FullReport | undefined;
+  surveyOf(machine: string): Survey | undefined;
+}
+
+export const findCopy = (
+  { surveyOf }: Observations,
+  name: string,
+  { machine, id }: Copy,
+): StoredCopy | undefined => surveyOf(machine)?.copies.find((copy) => copy.name === name && copy.id === id);

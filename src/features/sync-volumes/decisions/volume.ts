@@ -1,0 +1,146 @@
+// Feeds the state machine from the cluster's state, and decides what it leaves open: machines, size and contents.
+
+import { isObeying } from "../../../core/cluster/machines.ts";
+import type { MachineRecord } from "../../../core/cluster/state.ts";
+import type { Situation } from "../../../core/leader/decisions/situation.ts";
+import { refusals, unmatchedMetadata } from "../../../core/schedule/constraint.ts";
+import { rank } from "../../../core/schedule/schedule.ts";
+import type { View } from "../../../core/schedule/view.ts";
+import { isWanted, movingTo } from "../../../core/schedule/wanted.ts";
+import { homeOf, type SyncVolume } from "../state.ts";
+import { canHold, declaredBytes, declaredVolume, roomOf } from "./hooks.ts";
+import { findCopy, type Observations } from "./observations.ts";
+import { currentReport, type Facts, nextTransition, type Transition } from "./transitions.ts";
+
+export function decideVolume(
+  now: Situation,
+  name: string,
+  volume: SyncVolume,
+  seen: Observations,
+): Transition | undefined {
+  const transition = changeContents(now, volume) ?? nextTransition(volume, factsOf(now, volume, seen));
+  if (transition || volume.access !== "mounted") return transition;
+  const retired = volume.retired.filter(
+    (copy) =>
+      now.view.state.machines.has(copy.machine) &&
+      (!seen.surveyOf(copy.machine) || findCopy(seen, name, copy)),
+  );
+  if (volume.phase === "mirrored" && retired.length < volume.retired.length) return { retired };
+  const isEncrypted = needsEncryption(volume, seen);
+  return isEncrypted === volume.isEncrypted ? changeSize(now.view, name, volume, seen) : { isEncrypted };
+}
+
+export function factsOf({ view, wallMs }: Situation, volume: SyncVolume, seen: Observations): Facts {
+  const { unit, primary, secondary, contents, bytes } = volume;
+  const { state } = view;
+  const home = homeOf(state, unit);
+  const successor = state.machines.get(secondary?.machine ?? "");
+  // A move may still be reverted, and a machine in maintenance is expected back.
+  const keepsCopies = () =>
+    state.maintenance || view.preparing.has(unit) || view.arriving.has(unit) || movingTo(view, unit);
+  return {
+    ...seen,
+    wallMs,
+    home,
+    isNeeded: contents !== "outside" && (home !== null || state.units.has(unit)),
+    canFailOver: successor !== undefined && accepts(view, unit, successor),
+    statusOf: (machine) => statusOf(view, unit, machine),
+    spare: () =>
+      keepsCopies()
+        ? undefined
+        : chooseMachine(view, unit, bytes, seen, [primary.machine, secondary?.machine]),
+  };
+}
+
+export function statusOf({ state, catalog }: View, unit: string, id: string): ReturnType<Facts["statusOf"]> {
+  const machine = state.machines.get(id);
+  if (!machine) return "gone";
+  if (!isObeying(machine))
+    return machine.suspected?.isDead || machine.isRemoving || machine.isDrained ? "gone" : "away";
+  const isExcluded = catalog
+    .group(unit)
+    .some((one) => unmatchedMetadata(catalog.get(one)?.fleet.metadata ?? [], machine.metadata) !== undefined);
+  return machine.isDrained || machine.isRemoving || isExcluded ? "leaving" : "up";
+}
+
+function accepts(view: View, unit: string, machine: MachineRecord): boolean {
+  const wanted = view.catalog.group(unit).filter((one) => isWanted(view, one));
+  return refusals(view, wanted, machine).length === 0;
+}
+
+/** The best machine for a new copy. One that cannot run the service now still protects the data. */
+export function chooseMachine(
+  view: View,
+  unit: string,
+  bytes: number,
+  { surveyOf }: Observations,
+  taken: readonly (string | undefined)[],
+): string | undefined {
+  const able = rank(view, view.catalog.group(unit)).inOrder.filter(
+    ({ id, status }) =>
+      !taken.includes(id) &&
+      status === "up" &&
+      statusOf(view, unit, id) === "up" &&
+      canHold(surveyOf(id), bytes),
+  );
+  return (able.find((machine) => accepts(view, unit, machine)) ?? able[0])?.id;
+}
+
+export function needsEncryption(
+  { primary, secondary, isEncrypted }: SyncVolume,
+  { surveyOf }: Observations,
+): boolean {
+  const surveys = [primary, secondary ?? primary].map(({ machine }) => surveyOf(machine));
+  if (surveys.some((survey) => survey?.isPrivate === false)) return true;
+  return surveys.includes(undefined) && isEncrypted;
+}
+
+/** The restore unit moves the data before the service starts, so a running service shows that they have arrived. */
+function changeContents(
+  { view, machines }: Situation,
+  { unit, contents, phase }: SyncVolume,
+): Transition | undefined {
+  const goal = declaredVolume(view, unit) === undefined ? "outside" : "inside";
+  if (!view.state.units.has(unit) || contents === goal || contents === "outside") return undefined;
+  if (contents === "inside") return { contents: "moving" };
+  if (phase === "creating") return goal === "outside" ? { contents: goal } : undefined;
+  const placement = view.state.placements.get(unit);
+  const { active, started } = machines.get(placement?.machine ?? "")?.units?.of(unit) ?? {};
+  return active === "active" && started === placement?.generation ? { contents: goal } : undefined;
+}
+
+const GROW_AT = 0.7;
+const WARN_AT = 0.8;
+const STEP_BYTES = 64 * 2 ** 20;
+
+export const roundSize = (bytes: number): number => Math.ceil(bytes / STEP_BYTES) * STEP_BYTES;
+
+/** A service that writes without end must fill its own volume, and not the disks of two machines. */
+const spareBytes = ({ bytes }: SyncVolume): number => Math.min(bytes / 2, 10 * 2 ** 30);
+
+function changeSize(
+  view: View,
+  name: string,
+  volume: SyncVolume,
+  seen: Observations,
+): Transition | undefined {
+  const { unit, bytes, primary, secondary, phase } = volume;
+  const own = currentReport(volume, primary, seen);
+  if (!own?.usedBytes) return undefined;
+  // A survey may be older than the last growth.
+  const [here, there] = [primary, secondary].map((copy) => {
+    const survey = copy && seen.surveyOf(copy.machine);
+    return copy && survey ? roomOf(survey) + (findCopy(seen, name, copy)?.bytes ?? 0) - bytes : undefined;
+  });
+  const canGrow = here !== undefined && own.bytes >= bytes && (there !== undefined || phase === "alone");
+  const room = canGrow ? Math.min(here, there ?? here) : 0;
+  const filled = own.bytes - own.availableBytes;
+  const awaited = own.wantedBytes > own.usedBytes ? (filled + own.wantedBytes - own.usedBytes) / GROW_AT : 0;
+  const requested = Math.min(roundSize(Math.max(declaredBytes(view, unit), awaited)) - bytes, room);
+  const automatic = filled > GROW_AT * bytes ? Math.min(bytes / 2, room - spareBytes(volume)) : 0;
+  const steps = Math.floor(Math.max(requested, automatic) / STEP_BYTES);
+  if (steps > 0) return { bytes: bytes + steps * STEP_BYTES };
+  const isFull = filled > (volume.isFull ? GROW_AT : WARN_AT) * own.bytes;
+  const isGrowing = !canGrow && own.problem === undefined;
+  return isFull === volume.isFull || isGrowing ? undefined : { isFull };
+}

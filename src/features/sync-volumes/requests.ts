@@ -1,0 +1,159 @@
+import type { Command } from "../../core/cluster/command.ts";
+import { untilObserved } from "../../core/leader/first-observation.ts";
+import type { Leader } from "../../core/leader/leader.ts";
+import { TURN_UNITS } from "../../core/leader/requests/given-unit.ts";
+import type { Preparation, RequestHooks, Submission } from "../../core/leader/requests/hooks.ts";
+import { unmatchedMetadata } from "../../core/schedule/constraint.ts";
+import type { View } from "../../core/schedule/view.ts";
+import type { Unit } from "../../core/unit/unit.ts";
+import { formatSize } from "../../core/unit/values.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { formerLayout } from "../datasets/decisions/layout.ts";
+import { volumeNameIn } from "../datasets/options/data.ts";
+import type { VolumeCopy } from "../datasets/requests.ts";
+import { whyUnable } from "./decisions/establish.ts";
+import { declaredVolume, hasContents, roomOf, useOf, volumeNameOf } from "./decisions/hooks.ts";
+import { lastResort, whyWaiting } from "./decisions/status.ts";
+import { forcePromotion } from "./decisions/transitions.ts";
+import { imagePath } from "./scripts.ts";
+
+/** The service is down while its data move into a volume or out of it, so a move that cannot succeed must not begin. */
+async function prepare({ leader, units }: Submission, kept: ReadonlySet<Unit>): Promise<Preparation> {
+  const { view, syncVolumes } = leader;
+  const isInVolume = ({ name, flotilla }: Unit): boolean =>
+    volumeNameIn(formerLayout(view, name, flotilla.data?.directories ?? [])?.directory) !== undefined;
+  const changed = units.filter(
+    (unit) =>
+      !kept.has(unit) &&
+      (unit.flotilla.data?.volumeBytes ? !isInVolume(unit) : declaredVolume(view, unit.name)),
+  );
+  if (changed.length > 0) {
+    await untilObserved(leader, [...view.state.machines.keys()]);
+    await syncVolumes.surveyAll();
+  }
+  const warnings = new Map<string, string>();
+  for (const unit of changed) {
+    const bytes = unit.flotilla.data?.volumeBytes;
+    if (bytes === undefined) checkExport(leader, unit.name);
+    const warning = bytes && (await checkImport(leader, unit, bytes));
+    if (warning) warnings.set(unit.name, warning);
+  }
+  return { partsFor: () => [], unitsPerTurn: TURN_UNITS, warnings };
+}
+
+/** Returns a warning if the volume will have only one copy. */
+async function checkImport(
+  leader: Leader,
+  { name, fleet }: Unit,
+  leastBytes: number,
+): Promise<string | undefined> {
+  const { view, syncVolumes, controllers } = leader;
+  const { machine: home, paths } = view.state.newestData.get(name) ?? {};
+  const listed = paths && (await controllers.get(home ?? "")?.link?.listData(paths));
+  const bytes = Math.max(
+    leastBytes,
+    1.2 * (listed?.find(({ path }) => path === paths?.directory)?.bytes ?? 0),
+  );
+  const obstacleOn = (id: string): string[] => {
+    const survey = syncVolumes.surveyOf(id);
+    const isFound = home === undefined && survey?.copies.some((copy) => copy.name === name);
+    return [whyUnable(id, survey, isFound ? Number.NEGATIVE_INFINITY : bytes) ?? []].flat();
+  };
+  const eligible = [...view.state.machines.values()].filter(
+    ({ metadata }) => unmatchedMetadata(fleet.metadata, metadata) === undefined,
+  );
+  const obstacles = eligible.flatMap(({ id }) => obstacleOn(id));
+  const able = eligible.length - obstacles.length;
+  const reasons = obstacles.slice(0, 3).join("; ") || "too few machines match the service";
+  const [atHome] = home === undefined ? [] : obstacleOn(home);
+  if (able === 0 || atHome !== undefined)
+    throw new FlotillaError(
+      "volume-unavailable",
+      `cannot create a synchronous volume: ${atHome ?? reasons}`,
+      {
+        at: name,
+        hint: "nothing was changed; flotillactl bootstrap installs the packages that cluster.toml lists",
+      },
+    );
+  return able === 1 ? `the volume will have only one copy: ${reasons}` : undefined;
+}
+
+function checkExport({ view, syncVolumes }: Leader, unit: string): void {
+  const volume = useOf(view, unit)?.volume;
+  if (volume?.contents !== "inside") return;
+  const { machine } = volume.primary;
+  const [survey, usedBytes] = [syncVolumes.surveyOf(machine), syncVolumes.statusOf(unit)?.usedBytes ?? 0];
+  if (survey && roomOf(survey) >= usedBytes) return;
+  const reason = survey ? `lacks the room for ${formatSize(usedBytes)}` : "does not respond";
+  throw new FlotillaError(
+    "volume-unavailable",
+    `the data cannot leave their volume: machine ${machine} ${reason}`,
+    {
+      at: unit,
+      hint: "nothing was changed; repair that machine or move the service, and try again",
+    },
+  );
+}
+
+function checkRemoval({ state }: View, machine: string): void {
+  if (state.machines.get(machine)?.status === "lost") return;
+  for (const volume of state.syncVolumes.values())
+    if (volume.primary.machine === machine && volume.access !== "down" && hasContents(volume))
+      throw new FlotillaError(
+        "data-loss",
+        `machine ${machine} has the primary copy of ${volume.unit}; nothing was changed`,
+        {
+          hint: `run flotillactl machine drain ${machine} first, which moves the data`,
+        },
+      );
+}
+
+function acceptVolumeLoss({ view, syncVolumes, clock }: Leader, unit: string): Command | undefined {
+  const { name = "", volume } = useOf(view, unit) ?? {};
+  if (!volume) return undefined;
+  const seen = syncVolumes.observe(name);
+  if (whyWaiting(view, name, volume, seen) === undefined) return undefined;
+  const copy = lastResort(name, volume, seen);
+  if (!copy && view.catalog.get(unit)?.flotilla.data?.secret === undefined)
+    throw new FlotillaError("backup-none", `${unit} has neither an intact copy within reach nor a backup`, {
+      hint: `to start without data, destroy the service, run flotillactl data delete ${unit} or data forget, and apply it again`,
+    });
+  // An unreachable machine may have later epochs than an unconfirmed record.
+  const epoch = Math.max(volume.epoch + 1, Math.floor(clock.wall()));
+  return {
+    kind: "accept-volume-loss",
+    name,
+    epoch: volume.epoch,
+    volume: copy ? { ...volume, ...forcePromotion(copy), epoch } : null,
+  };
+}
+
+async function volumeCopies({ view, syncVolumes }: Leader, unit: string): Promise<VolumeCopy[]> {
+  const name = volumeNameOf(view, unit);
+  if (name === undefined) return [];
+  await syncVolumes.surveyAll();
+  const { primary, secondary, retired = [] } = useOf(view, unit)?.volume ?? {};
+  const roleOf = (id: string): VolumeCopy["role"] => {
+    if (id === primary?.id) return "newest";
+    if (id === secondary?.id) return "replica";
+    return retired.some((copy) => copy.id === id) ? "superseded" : "set-aside";
+  };
+  const found = [...view.state.machines.keys()]
+    .flatMap((id) => syncVolumes.surveyOf(id)?.copies ?? [])
+    .filter((copy) => copy.name === name);
+  const absent = [primary ?? [], secondary ?? []]
+    .flat()
+    .filter(({ id }) => !found.some((copy) => copy.id === id));
+  return [...found, ...absent].map(({ machine, id }, index) => {
+    const stored = found[index];
+    return {
+      machine,
+      role: roleOf(id),
+      path: imagePath({ name, id }),
+      bytes: stored?.bytes ?? null,
+      remove: stored && (() => syncVolumes.deleteCopy(stored)),
+    };
+  });
+}
+
+export const hooks: RequestHooks = { prepare, checkRemoval, acceptVolumeLoss, volumeCopies };

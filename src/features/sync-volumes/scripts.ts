@@ -1,0 +1,138 @@
+// The leader's side of engine.sh.
+
+import type { ClusterState } from "../../core/cluster/state.ts";
+import type { MachineFile } from "../../core/lease/machine-files.ts";
+import { unitDirectory } from "../../core/lease/paths.ts";
+import type { BindOperation, MachineLink } from "../../core/machine/link.ts";
+import { runScript } from "../../core/machine/script.ts";
+import type { Connection } from "../../core/machine/ssh/ssh.ts";
+import type { ScriptHooks, UnitExtension } from "../../core/reconcile/hooks.ts";
+import type { View } from "../../core/schedule/view.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { shellScript } from "../../util/shell-script.ts";
+import { datasetInVolume, volumeNameIn } from "../datasets/options/data.ts";
+import { declaredVolume, useOf } from "./decisions/hooks.ts";
+import type { FullReport, StoredCopy, Survey } from "./decisions/observations.ts";
+import { type DiskState, diskStates, type Order } from "./decisions/transitions.ts";
+import type { SyncVolume } from "./state.ts";
+
+const enginePath = `${unitDirectory}/flotilla-sync.sh`;
+
+export const engineFile = (): MachineFile => ({
+  path: enginePath,
+  text: shellScript("features/sync-volumes/engine.sh"),
+});
+
+export const imagePath = ({ name, id }: Pick<StoredCopy, "name" | "id">): string =>
+  `/var/lib/flotilla-copies/${name}.${id}/data.img`;
+
+async function runEngine(connection: Connection, args: readonly string[], stdin = ""): Promise<string> {
+  const script = { shell: "bash", text: '. "$0"', name: enginePath, args, stdin, limitMs: 60_000 } as const;
+  return (await runScript(connection, { ...script, failure: { code: "volume-unavailable" } })).stdout;
+}
+
+export function encodeOrder({ machines }: ClusterState, volume: SyncVolume, order: Order): string {
+  const { epoch, unit, number, bytes, secret, isEncrypted } = volume;
+  const { role, mode, copy, isMounted } = order;
+  const peer = machines.get(order.peer?.machine ?? "")?.address;
+  const fields = {
+    ...{ epoch, unit, number, bytes, secret, role, mode },
+    copy: copy.id,
+    mount: isMounted ? "yes" : "no",
+    address: machines.get(copy.machine)?.address,
+    ...(peer && { peer, peer_copy: order.peer?.id }),
+    encrypted: isEncrypted ? "yes" : "no",
+    record: Buffer.from(JSON.stringify(volume)).toString("base64"),
+  };
+  return Object.entries(fields)
+    .map(([key, value]) => `${key} ${value}\n`)
+    .join("");
+}
+
+const valuesOf = (output: string, key: string): string[] =>
+  output.split("\n").flatMap((line) => (line.startsWith(`${key} `) ? line.slice(key.length + 1) : []));
+
+const diskState = (text: string | undefined): DiskState | undefined =>
+  diskStates.find((state) => state === text);
+
+/** @throws FlotillaError `volume-unavailable` if the machine has refused the order */
+export function parseReport(output: string): FullReport {
+  const value = (key: string): string | undefined => valuesOf(output, key)[0];
+  const count = (key: string): number => Number(value(key)) || 0;
+  const disk = diskState(value("disk"));
+  const mount = (["yes", "no", "broken"] as const).find((word) => word === value("mount"));
+  if (!disk || !mount)
+    throw new FlotillaError(
+      "volume-unavailable",
+      value("problem") ?? `the machine has a later order for the volume (epoch ${value("epoch")})`,
+    );
+  return {
+    epoch: count("epoch"),
+    disk,
+    mount,
+    peerDisk: diskState(value("peer_disk")),
+    isPeerPrimary: value("peer_role") === "primary",
+    bytes: count("bytes"),
+    usedBytes: count("used"),
+    availableBytes: count("available"),
+    wantedBytes: count("wanted"),
+    unsyncedBytes: count("unsynced"),
+    problem: value("problem"),
+  };
+}
+
+export const parseSurvey = (machine: string, output: string): Survey => ({
+  missing: valuesOf(output, "missing"),
+  isPrivate: valuesOf(output, "private")[0] === "yes",
+  freeBytes: Number(valuesOf(output, "free")[0]) || 0,
+  copies: valuesOf(output, "copy").map((line): StoredCopy => {
+    const [name = "", id = "", state, disk, bytes, record = ""] = line.split(" ");
+    return {
+      machine,
+      name,
+      id,
+      isUp: state === "up",
+      disk: diskState(disk) ?? "failed",
+      bytes: Number(bytes) || 0,
+      record: parseRecord(record),
+    };
+  }),
+});
+
+/** A power cut can tear a record. Its copy then confirms nothing. */
+function parseRecord(text: string): SyncVolume | undefined {
+  try {
+    return JSON.parse(Buffer.from(text, "base64").toString());
+  } catch {
+    return undefined;
+  }
+}
+
+/** Tells a restore unit where the data were before DataStandby= changed: see datasets/scripts/mount.sh. */
+function withFormerDataset(view: View, restoreUnit: string): UnitExtension {
+  const unit = view.catalog.get(restoreUnit)?.flotilla.restores;
+  const use = unit === undefined ? undefined : useOf(view, unit);
+  if (!use) return {};
+  const { directory, mounts } = view.state.newestData.get(use.unit)?.paths ?? {};
+  const outside = mounts && volumeNameIn(directory) === undefined ? directory : undefined;
+  const former = declaredVolume(view, use.unit) === undefined ? datasetInVolume(use.name) : outside;
+  return {
+    additions: ["After=flotilla-sync.service"],
+    environment: former ? [`BACKUP_FORMER=${former}`] : [],
+  };
+}
+
+/** Called when a machine signals that one of its volumes has changed. */
+export const listeners = new WeakMap<MachineLink, () => void>();
+
+const operations = (bind: BindOperation) => ({ runVolumeEngine: bind(runEngine, 3) });
+
+declare module "../../core/machine/link.ts" {
+  interface MachineOperations extends ReturnType<typeof operations> {}
+}
+
+export const hooks: ScriptHooks = {
+  operations,
+  hostUnits: new Map([["flotilla-sync-event.service", (_, link) => listeners.get(link)?.()]]),
+  extendUnit: (view, { name }) => withFormerDataset(view, name),
+};

@@ -1,0 +1,172 @@
+import { type ApplyContext, decision, done, refused, request } from "../../core/cluster/command.ts";
+import type { Wording } from "../../core/cluster/events.ts";
+import type { StateHooks } from "../../core/cluster/hooks.ts";
+import type { Answer, ClusterState } from "../../core/cluster/state.ts";
+import { formatSize } from "../../core/unit/values.ts";
+import { derivedNames } from "../datasets/options/data.ts";
+import { type DatasetPaths, grantConsent, locationOf } from "../datasets/state/dataset.ts";
+
+export interface Copy {
+  readonly machine: string;
+  readonly id: string;
+  /** It has the writes until this time, in milliseconds since the epoch. Absent until it has been complete and fallen behind. */
+  readonly staleSince?: number;
+}
+
+/** decisions/transitions.ts explains the phases. */
+export type Phase = "creating" | "forced" | "alone" | "joining" | "mirrored";
+
+export interface SyncVolume {
+  readonly unit: string;
+  /** Every change raises it, and a machine refuses the orders of earlier epochs. */
+  readonly epoch: number;
+  readonly phase: Phase;
+  readonly primary: Copy;
+  readonly secondary: Copy | null;
+  /** Replaced copies, oldest first. They are deleted when there are two good copies again. */
+  readonly retired: readonly Copy[];
+  readonly access: "mounted" | "unmounted" | "down";
+  /** Where the service's data are. While they are `moving` in or out, only the primary's machine has all of them. */
+  readonly contents: "moving" | "inside" | "outside";
+  /** The primary's disk or file system has failed, so the service must leave it. */
+  readonly isFaulty: boolean;
+  /** The record comes from a snapshot or a disk, and an unreachable machine may have a later one. */
+  readonly isUnconfirmed: boolean;
+  /** The volume is nearly full, and cannot grow. */
+  readonly isFull: boolean;
+  readonly bytes: number;
+  /** Determines the port and the device. */
+  readonly number: number;
+  readonly isEncrypted: boolean;
+  /** Authenticates and encrypts the link. No view, event or message shows it. */
+  readonly secret: string;
+}
+
+declare module "../../core/cluster/state.ts" {
+  interface ClusterState {
+    /** By the name of the mount point, which a renamed service keeps. */
+    readonly syncVolumes: Map<string, SyncVolume>;
+  }
+}
+
+/** The machine on which a service, or a unit that reads or restores its data, may be running. */
+export function homeOf({ placements }: ClusterState, unit: string): string | null {
+  const { restore, backup } = derivedNames(unit);
+  return (placements.get(unit) ?? placements.get(restore) ?? placements.get(backup))?.machine ?? null;
+}
+
+interface Change {
+  readonly name: string;
+  /** The epoch (0 without a record) and the service's machine on which the decision rests. */
+  readonly expected: { readonly epoch: number; readonly home: string | null };
+  readonly volume: SyncVolume;
+  /** The layout of the dataset, if its data are inside the volume. */
+  readonly paths?: DatasetPaths | undefined;
+}
+
+const outdated = (name: string): Answer => refused("stale-decision", `the volume ${name} has changed`);
+
+/** Of two decisions about one epoch only the first takes effect, so two machines are never both allowed to write alone. */
+function change(ctx: ApplyContext, { name, expected, volume, paths }: Change): Answer {
+  const { state } = ctx;
+  const { unit } = volume;
+  const before = state.syncVolumes.get(name);
+  if ((before?.epoch ?? 0) !== expected.epoch || homeOf(state, unit) !== expected.home) return outdated(name);
+  state.syncVolumes.set(name, volume);
+  ctx.changes.units.add(unit);
+  for (const [step, { machine }] of stepsBetween(before, volume))
+    ctx.tell({ kind: "sync-volume", unit, machine, step, bytes: volume.bytes });
+  if (volume.phase === "creating") return done();
+
+  const { machine } = volume.primary;
+  const address = state.machines.get(machine)?.address ?? "";
+  const unused = { stay: 0, machine, address, isMarked: false, staleStay: null };
+  const dataset = state.newestData.get(unit) ?? state.newestData.get(before?.unit ?? unit) ?? unused;
+  if (before) state.newestData.delete(before.unit);
+  // A former standby receives no more snapshots.
+  const { copy: _copy, fallback: _fallback, ...kept } = { copy: undefined, fallback: undefined, ...dataset };
+  // Data leave the volume on its primary, even if the service last ran elsewhere.
+  const isLeaving = before?.contents === "inside" && volume.contents === "moving";
+  state.newestData.set(
+    unit,
+    paths ? { ...kept, paths } : { ...dataset, ...(isLeaving && { machine, address }) },
+  );
+  return done();
+}
+
+/** Continues with a copy that may be stale; without one, a new volume is restored from the backup. */
+function acceptLoss(
+  ctx: ApplyContext,
+  { name, epoch, volume }: { name: string; epoch: number; volume: SyncVolume | null },
+): Answer {
+  const { syncVolumes, newestData } = ctx.state;
+  const before = syncVolumes.get(name);
+  const dataset = newestData.get(before?.unit ?? "");
+  if (before?.epoch !== epoch || !dataset) return outdated(name);
+  const { unit } = before;
+  if (volume) {
+    syncVolumes.set(name, volume);
+    // Otherwise the restore unit would set the stale data aside.
+    newestData.set(unit, { ...dataset, isMarked: false });
+  } else {
+    syncVolumes.delete(name);
+    grantConsent(ctx, [unit]);
+  }
+  ctx.changes.units.add(unit);
+  ctx.tell({ kind: "data-loss-accepted", unit, latest: locationOf(dataset) });
+  return done();
+}
+
+type Step = "degraded" | "rebuilding" | "mirrored" | "faulty" | "grown" | "full";
+
+function* stepsBetween(before: SyncVolume | undefined, after: SyncVolume): Iterable<[Step, Copy]> {
+  if (!before || after.phase === "creating") return;
+  const { phase, primary, secondary } = after;
+  if (before.phase === "mirrored" && phase === "alone") yield ["degraded", primary];
+  if (secondary && phase === "alone" && secondary.id !== before.secondary?.id)
+    yield ["rebuilding", secondary];
+  if (secondary && phase === "mirrored" && before.phase !== phase) yield ["mirrored", secondary];
+  if (after.isFaulty && !before.isFaulty) yield ["faulty", primary];
+  if (after.bytes > before.bytes) yield ["grown", primary];
+  if (after.isFull && !before.isFull) yield ["full", primary];
+}
+
+declare module "../../core/cluster/events.ts" {
+  interface EventFields {
+    "sync-volume": UnitOnMachine & { step: Step; bytes: number };
+  }
+}
+
+const wording: Wording<"sync-volume"> = {
+  "sync-volume": ({ unit, machine, step, bytes }) => {
+    const predicates: Record<Step, string> = {
+      degraded: `has only one good copy, on machine ${machine}`,
+      rebuilding: `is being copied to machine ${machine}`,
+      mirrored: `has a second good copy, on machine ${machine}`,
+      faulty: `cannot be used on machine ${machine}, whose copy has failed`,
+      grown: `grows to ${formatSize(bytes)}`,
+      full: `is nearly full at ${formatSize(bytes)}, and cannot grow`,
+    };
+    return `the volume of ${unit} ${predicates[step]}`;
+  },
+};
+
+const commands = {
+  "sync-volume": decision(change, { format: 12 }),
+  "accept-volume-loss": request(acceptLoss, { format: 12 }),
+};
+
+declare module "../../core/cluster/command.ts" {
+  interface Commands extends Readonly<typeof commands> {}
+}
+
+export const hooks: StateHooks = {
+  initial: () => ({ syncVolumes: new Map() }),
+  commands,
+  wording,
+  restored: ({ syncVolumes }) => ({
+    syncVolumes: new Map(
+      [...syncVolumes].map(([name, volume]) => [name, { ...volume, isUnconfirmed: true }]),
+    ),
+  }),
+};
