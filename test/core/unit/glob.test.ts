@@ -1,50 +1,46 @@
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { matchGlob } from "../../../src/core/unit/glob.ts";
+import { isMalformedGlob, matchGlob } from "../../../src/core/unit/glob.ts";
 
-// From the tests of Go's path.Match; the last column is false too where Go reports a malformed pattern.
-const cases: [pattern: string, name: string, matches: boolean][] = [
-  ["abc", "abc", true],
-  ["*", "abc", true],
-  ["*c", "abc", true],
-  ["a*", "a", true],
-  ["a*", "ab/c", false],
-  ["a*/b", "abc/b", true],
-  ["a*/b", "a/c/b", false],
-  ["a*b*c*d*e*/f", "axbxcxdxe/f", true],
-  ["a*b*c*d*e*/f", "axbxcxdxexxx/f", true],
-  ["a*b*c*d*e*/f", "axbxcxdxe/xxx/f", false],
-  ["a*b?c*x", "abxbbxdbxebxczzx", true],
-  ["a*b?c*x", "abxbbxdbxebxczzy", false],
-  ["ab[c]", "abc", true],
-  ["ab[b-d]", "abc", true],
-  ["ab[^c]", "abc", false],
-  ["ab[^e-g]", "abc", true],
-  ["a\\*b", "a*b", true],
-  ["a\\*b", "ab", false],
-  ["a?b", "a☺b", true],
-  ["a[^a]b", "a☺b", true],
-  ["[a-ζ]*", "α", true],
-  ["*[a-ζ]", "A", false],
-  ["a?b", "a/b", false],
-  ["[\\]a]", "]", true],
-  ["[x\\-]", "-", true],
-  ["[]a]", "]", false],
-  ["[-]", "-", false],
-  ["[x-]", "x", false],
-  ["[a-b-c]", "a", false],
-  ["[", "a", false],
-  ["a[", "a", false],
-  ["*x", "xxx", true],
-  ["", "", true],
-  ["app-hellodb@*.service", "app-hellodb@1.service", true],
-  ["app-hellodb@*.service", "app-hellodb@.service", true],
+const cases: [pattern: string, matching: string[], others: string[]][] = [
+  ["", [""], ["db"]],
+  ["db.service", ["db.service"], ["db-service", "db.services", "DB.service"]],
+  // A star matches any text without a slash.
+  ["*", ["", "cron.timer"], ["eu/west"]],
+  ["*.timer", ["cron.timer", "cron.timer.timer"], ["cron.timer.d"]],
+  ["web*", ["web", "web@1"], ["myweb", "web1/log"]],
+  ["eu-*/rack1", ["eu-west/rack1"], ["eu-west/hall/rack1"]],
+  ["*-*@*.*/log", ["shop-web@1.service/log", "my-shop-web@1.2.socket/log"], ["shop-web@1.d/old/log"]],
+  ["*-v?-*.mount", ["srv-var-v10-v2-data.mount"], ["srv-var-v10-v2-data.swap", "srv-v10-data.mount"]],
+  ["app-hellodb@*.service", ["app-hellodb@1.service", "app-hellodb@.service"], ["app-hellodb.service"]],
+  // A question mark or a class matches one code point.
+  ["db?1", ["db@1", "db🚢1"], ["db1", "db--1", "db/1"]],
+  ["db@[13]", ["db@1", "db@3"], ["db@2", "db@13"]],
+  ["db@[2-47]", ["db@2", "db@3", "db@4", "db@7"], ["db@1", "db@5"]],
+  ["db@[^1]", ["db@2", "db@🚢"], ["db@1", "db@"]],
+  ["db@[^1-3]", ["db@0", "db@4"], ["db@2"]],
+  ["*[à-ü]*", ["zürich", "orléans"], ["ZÜRICH", "bern"]],
+  // A backslash quotes, also in a class.
+  ["web@\\*", ["web@*"], ["web@", "web@1"]],
+  ["srv\\\\x2d*", ["srv\\x2ddata"], ["srvx2ddata"]],
+  ["db[1\\-3\\]]", ["db-", "db]", "db3"], ["db2"]],
 ];
 
-test("matches as Go's path.Match", () => {
-  for (const [pattern, name, matches] of cases)
-    assert.is(matchGlob(pattern, name), matches, `${pattern} on ${name}`);
+test("stars, question marks, classes and backslashes match as in fleet", () => {
+  for (const [pattern, matching, others] of cases)
+    assert.equal(
+      [...matching, ...others].filter((name) => matchGlob(pattern, name)),
+      matching,
+      pattern,
+    );
+});
+
+test("a malformed pattern matches nothing", () => {
+  for (const pattern of ["db[", "db[1", "db[]1]", "db[^]", "db[-1]", "db[1-]", "db[1-3-5]", "db\\"]) {
+    assert.ok(isMalformedGlob(pattern), pattern);
+    for (const name of [pattern, "db", "db1", "db-", "db]"]) assert.not.ok(matchGlob(pattern, name), pattern);
+  }
 });
 
 test("a name without special characters matches itself only", () => {
