@@ -2,7 +2,7 @@
 // Archives the templates of a release, the scripts that they embed, and its example units, so that later clients recognize the
 // units that it rendered.
 import { execFileSync } from "node:child_process";
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { gzipSync } from "node:zlib";
 
 const git = (...args) => execFileSync("git", args, { encoding: "utf8" });
@@ -24,4 +24,12 @@ const files = git(
   .split("\n")
   .filter((path) => /^units\/|\.(njk|sh|toml)$/.test(path))
   .map((path) => [path.replace(scripts, "src/backup"), git("show", `${commit}:${path}`)]);
+// Since 0.7.0 the build generates this file, so it is not in the commit.
+const generated = "templates/btrfs-copy.sh";
+if (git("show", `${commit}:.gitignore`).includes(generated)) {
+  if (git("diff", "--name-only", commit, "--", scripts) !== "")
+    throw new Error(`${scripts} has changed since ${commit}: check that commit out first`);
+  await import("./bundle.mjs");
+  files.push([generated, readFileSync(generated, "utf8")]);
+}
 writeFileSync(`templates/released/${commit}.json.gz`, gzipSync(JSON.stringify(Object.fromEntries(files))));

@@ -453,7 +453,6 @@ esac`;
 
 test("the shipped btrfs-copy.sh is the script of derived units", () => {
   const path = new URL("../../templates/btrfs-copy.sh", import.meta.url);
-  if (process.env["FLOTILLA_UPDATE"]) writeFileSync(path, btrfsScript());
   assert.is(readFileSync(path, "utf8"), btrfsScript());
 });
 

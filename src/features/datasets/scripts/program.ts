@@ -84,7 +84,7 @@ export function programLines(program: string, kind?: string, release?: Release):
   return `${head}\n${escaped.replace(/^/gm, "StandardInputText=")}`;
 }
 
-/** The script of btrfs units. templates/btrfs-copy.sh is a copy of it. */
+/** The script of btrfs units. The build writes it to templates/btrfs-copy.sh. */
 export const btrfsScript = (): string =>
   shellScript("features/datasets/scripts/btrfs-copy.sh", {
     FUNCTIONS: ["layout", "pause"]
