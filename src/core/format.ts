@@ -50,6 +50,7 @@ export const introducedIn = {
   "restore-points": 12,
   "pull-policy": 12,
   "crash-events": 12,
+  "reason-fields": 12,
   "supplied-programs": 12,
   "earlier-failures": 12,
   "slow-starts": 12,

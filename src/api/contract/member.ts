@@ -93,6 +93,10 @@ export const clusterEvent = z.strictObject({
   machine: z.string().optional(),
   unit: z.string().optional(),
   message: z.string(),
+  failure: z
+    .strictObject({ unit: z.string(), why: z.string() })
+    .optional()
+    .describe("for `moving`: the failure on the target from which the units return"),
   machineName: z.string().optional().describe("the current name of the machine, if it has a name"),
   text: z
     .string()

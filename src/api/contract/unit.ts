@@ -155,6 +155,15 @@ export const reason = z
     message: z.string(),
   })
   .describe("why a unit is not placed or not running");
+export const releaseFailure = z
+  .strictObject({
+    unit: unitName,
+    failedOn: z
+      .string()
+      .optional()
+      .describe("the ID of the machine, if the start or the process failed there"),
+  })
+  .describe("the unit that `reason` describes; absent if no unit failed, or an earlier release recorded it");
 const health = z
   .strictObject({
     status: z
@@ -234,6 +243,7 @@ export const unitView = z.strictObject({
     .nullable()
     .describe("the step that the unit is waiting for, such as `failover from m2: lease expires in 3.2 s`"),
   syncVolume: volumeStatus.optional(),
+  startsAfter: unitName.optional().describe("the unit of `After=` that `pending` describes"),
   escapes: z
     .array(z.strictObject({ unit: z.string(), pid: z.int(), cgroup: z.string(), claim: z.string() }))
     .optional()
@@ -266,6 +276,7 @@ export const unitView = z.strictObject({
     .strictObject({
       hash: z.string(),
       reason: z.string(),
+      cause: releaseFailure.optional(),
       hasSnapshot: z.literal(true).optional().describe("the data can be rolled back too"),
     })
     .optional()
@@ -370,10 +381,19 @@ export const historyEntryView = z
     machine: machineRef.describe("the machine, with its address at that time and its current name"),
     since: instant.describe("when the unit was placed on the machine, before it was started"),
     reason: z.string().nullable().describe("why the unit was placed on the machine; null if not recorded"),
+    basis: z
+      .union([
+        z.strictObject({ kind: z.enum(["move", "failover", "instances", "load"]) }),
+        z.strictObject({ kind: z.literal("peer"), unit: unitName }),
+        z.strictObject({ kind: z.literal("metadata"), keys: z.array(z.string()) }),
+      ])
+      .optional()
+      .describe("the rule that `reason` describes; absent if an earlier release placed the unit"),
     until: instant
       .nullable()
       .describe("when the unit was released from the machine; null for the current placement"),
     why: z.string().nullable().describe("why the unit left the machine"),
+    wasMovedManually: z.literal(true).optional().describe("the unit left because an operator moved it"),
     proof: z
       .enum(["stopped", "new-boot", "fence-device", "lease-bound", "operator"])
       .nullable()

@@ -115,14 +115,16 @@ const viewEntry = (
   entry: HistoryEntry,
   before: HistoryEntry | undefined,
 ): HistoryEntryView => {
-  const { machine, address, since, reason, left, missingMs } = entry;
+  const { machine, address, since, reason, basis, leaving, left, missingMs } = entry;
   const awayFrom = before?.left?.awayFrom ?? null;
   return {
     machine: { ...machineRefOf({ leader: { view: { state } } }, machine), address },
     since: new Date(since).toISOString(),
     reason,
+    ...(basis && { basis }),
     until: left && new Date(left.at).toISOString(),
     why: left?.why ?? null,
+    ...(leaving?.isManual && left?.proof === "stopped" && { wasMovedManually: true }),
     proof: left?.proof ?? null,
     proven: left?.proven ?? null,
     awayMs: awayFrom === null ? null : Math.max(0, since - awayFrom),

@@ -53,6 +53,7 @@ export function viewEvent(
   return {
     ...(id === undefined ? {} : { id: formatId(id) }),
     ...event,
+    ...(stored.kind === "moving" && "failure" in stored && { failure: stored.failure }),
     ...(machineName === undefined ? {} : { machineName }),
     ...(text === event.message ? {} : { text }),
   };

@@ -197,7 +197,9 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
   const { isGlobal } = agreed;
   const outlooks = [leader.failures, leader.remedies].map((recovery) => recovery.outlook(name));
   const move = moveOf(leader, name);
-  const pending = pendingFor(leader, name, outlooks, move);
+  const step = pendingFor(leader, name, outlooks, move);
+  const isOrdered = step !== null && typeof step !== "string";
+  const pending = isOrdered ? `after ${leader.startOrder.describe(step.after)}` : step;
   const cost = leader.snapshotCosts.ifHigh(name);
   // In Node 20 a spread with more keys after it took half the time of a listing (measured).
   return Object.assign(agreed, traitsOf(leader.view, name), {
@@ -207,6 +209,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
     reasons: reasonsFor(leader, name, isGlobal, outlooks).map((reason) => nameReason(state, reason)),
     health: healthOf(leader, name),
     pending: pending && inTermsOf(agreed, pending),
+    startsAfter: isOrdered ? step.after : undefined,
     move,
     endpoints: endpointsOf(leader.view, name),
     replication: replicationOf(leader, name),
@@ -386,8 +389,8 @@ function pendingFor(
   name: string,
   outlooks: readonly Outlook[],
   move: UnitView["move"],
-): string | null {
-  const { view, placer, takeoverInMs, fencing, startOrder, controllers } = leader;
+): string | { readonly after: string } | null {
+  const { view, placer, takeoverInMs, fencing, controllers } = leader;
   const placement = view.state.placements.get(name);
   const moving = move ? `move to ${describeMachine(view.state, move.to.id)}: ${move.step}` : null;
   if (moving && movingTo(view, name) !== undefined) return moving;
@@ -407,9 +410,8 @@ function pendingFor(
   if (leftMs !== undefined)
     return `failover from ${where}: lease expires in ${(leftMs / 1000).toFixed(1)} s${waitReason(view, placement)}${sooner}`;
   const first = home.waitsFor(name);
-  if (first !== undefined && awaitedBy(view, name).includes(first))
-    return `after ${startOrder.describe(first)}`;
   if (first === awaitedVolume) return leader.syncVolumes.describeWait(name);
+  if (first !== undefined && awaitedBy(view, name).includes(first)) return { after: first };
   if (isDelivery(first)) return `delivery of ${first}`;
   const retry = outlooks.find(({ pending }) => pending !== undefined)?.pending;
   if (retry !== undefined) return retry;

@@ -1,5 +1,6 @@
 import { dataRollbackHint, statusOn } from "../../api/contract/health.ts";
 import type { Reason, UnitView } from "../../api/contract/unit.ts";
+import { machineOfRollback } from "../../compat/commands/earlier-sentences.ts";
 import { describeFailedStart } from "../../core/unit/status.ts";
 import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";
 import { adviceOn } from "../../features/volumes/commands/advice.ts";
@@ -67,11 +68,8 @@ async function linesOfLastFailure(
 }
 
 /** The machine where a unit has failed, or takes too long. */
-const failingMachineOf = ({ name, unit, verdict }: UnitFailure): string | undefined => {
-  if (verdict.kind === "undone")
-    return unit?.observed.find(({ machine }) =>
-      unit.undone?.reason.startsWith(`${name} failed on ${machine.address}:`),
-    )?.machine.id;
+const failingMachineOf = ({ unit, verdict }: UnitFailure): string | undefined => {
+  if (verdict.kind === "undone") return unit && machineOfRollback(unit);
   const late = unit?.observed.find(({ active }) => active === "activating" || active === "deactivating");
   const on = verdict.kind === "failed" ? verdict.on : verdict.kind === "waiting" ? late : undefined;
   return on?.machine.id;

@@ -1,5 +1,6 @@
 import { statusOn } from "../../api/contract/health.ts";
 import type { Observed, Reason, UnitView } from "../../api/contract/unit.ts";
+import { awaitedUnitOf } from "../../compat/commands/earlier-sentences.ts";
 import { holdsMs } from "../../core/unit/status.ts";
 import { sleep } from "../../util/clock.ts";
 import { showProgress } from "../output/terminal.ts";
@@ -231,7 +232,8 @@ function orBlocked(unit: UnitView | undefined, verdict: Verdict, failures: reado
   const isCause = ({ name, verdict: { kind }, isLate }: UnitFailure): boolean =>
     !isLate &&
     (kind === "failed" || kind === "lacking") &&
-    unit?.pending?.includes(`after ${name}, which `) === true;
+    unit !== undefined &&
+    awaitedUnitOf(unit) === name;
   return verdict.kind === "waiting" && failures.some(isCause) ? { kind: "lacking", afterMs: 0 } : verdict;
 }
 

@@ -3,7 +3,7 @@
 import { hooksOf } from "../feature.ts";
 import type { LeaseParameters } from "../lease/bound.ts";
 import type { Proof } from "../lease/proof.ts";
-import { cancelledMovePrefix, describeProof } from "./placement-history.ts";
+import { cancelledMovePrefix, describeProof, type MoveFailure } from "./placement-history.ts";
 import type { ClusterState, Desired, RestoreStatus } from "./state.ts";
 
 /** The state keeps at least this many events. */
@@ -88,7 +88,7 @@ interface CoreEvents {
   destroyed: OfUnit;
   placed: UnitOnMachine & WithReason;
   released: UnitOnMachine & { proof: Proof };
-  moving: UnitOnMachine & WithReason & { to: string };
+  moving: UnitOnMachine & WithReason & { to: string; failure?: MoveFailure };
   /** A planned move was cancelled. */
   stays: UnitOnMachine & WithReason;
   restarted: UnitOnMachine & WithReason;

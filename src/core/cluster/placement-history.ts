@@ -4,10 +4,23 @@ import { supports } from "../format.ts";
 import type { Proof } from "../lease/proof.ts";
 import type { ApplyContext } from "./command.ts";
 import { earlierTexts } from "./hooks.ts";
+import type { Move } from "./placements.ts";
 import type { ClusterState, Placement } from "./state.ts";
 
 /** The number of history entries that are kept for one unit, including the current one. */
 export const HISTORY_MAX = 10;
+
+/** The rule by which the scheduler chose a machine. */
+export type PlacementBasis =
+  | { readonly kind: "move" | "failover" | "instances" | "load" }
+  | { readonly kind: "peer"; readonly unit: string }
+  | { readonly kind: "metadata"; readonly keys: readonly string[] };
+
+/** The unit that made a planned move fail. */
+export interface MoveFailure {
+  readonly unit: string;
+  readonly why: string;
+}
 
 /** One placement of a unit, up to the proof that it has stopped. The times are wall-clock times. */
 export interface HistoryEntry {
@@ -22,8 +35,15 @@ export interface HistoryEntry {
   readonly since: number;
   /** Why it was placed there. */
   readonly reason: string;
+  /** Absent if an older format recorded the entry. */
+  readonly basis?: PlacementBasis;
   /** The planned move that ends this placement, if one has begun. */
-  readonly leaving: { readonly at: number; readonly why: string; readonly isFailover?: true } | null;
+  readonly leaving: {
+    readonly at: number;
+    readonly why: string;
+    readonly isFailover?: true;
+    readonly isManual?: true;
+  } | null;
   readonly left: Leaving | null;
 }
 
@@ -54,7 +74,11 @@ interface Leaving {
 export const placementNumberOf = ({ stay, generation }: Pick<Placement, "stay" | "generation">): number =>
   stay ?? generation;
 
-export function recordPlacement(ctx: ApplyContext, unit: string, machine: string, reason: string): void {
+export function recordPlacement(
+  ctx: ApplyContext,
+  unit: string,
+  { machine, reason, basis }: Pick<HistoryEntry, "machine" | "reason" | "basis">,
+): void {
   const { state, at } = ctx;
   const address = state.machines.get(machine)?.address ?? "";
   const generation = supports(state, "newest-data") ? state.placements.get(unit)?.generation : undefined;
@@ -62,6 +86,7 @@ export function recordPlacement(ctx: ApplyContext, unit: string, machine: string
   const placed = {
     ...(generation === undefined ? {} : { generation }),
     ...(delayS === undefined ? {} : { delayS }),
+    ...(basis && { basis }),
   };
   const entry: HistoryEntry = { machine, address, ...placed, since: at, reason, leaving: null, left: null };
   state.stays.set(unit, [...(state.stays.get(unit) ?? []), entry].slice(-HISTORY_MAX));
@@ -80,8 +105,18 @@ export function runsOnSince(state: ClusterState, placement: Placement): number |
   return before.generation === undefined ? undefined : Math.max(before.generation, asked);
 }
 
-export function noteLeaving({ state, at }: ApplyContext, unit: string, why: string, isFailover?: true): void {
-  const leaving = { at, why, ...(isFailover && supports(state, "leaving-causes") && { isFailover }) };
+export function noteLeaving(
+  { state, at }: ApplyContext,
+  unit: string,
+  why: string,
+  { isFailover, isManual }: Pick<Move, "isFailover" | "isManual"> = {},
+): void {
+  const leaving = {
+    at,
+    why,
+    ...(isFailover && supports(state, "leaving-causes") && { isFailover }),
+    ...(isManual && { isManual }),
+  };
   updateCurrent(state, unit, (entry) => ({ ...entry, leaving }));
 }
 
@@ -103,6 +138,7 @@ interface MoveEvent {
   readonly machine?: string | undefined;
   readonly reason?: string | null;
   readonly message?: string;
+  readonly failure?: MoveFailure | undefined;
 }
 
 const lastOfMove = (events: readonly MoveEvent[], units: readonly string[]): MoveEvent | undefined =>
@@ -115,15 +151,17 @@ export function whyTakenBack(events: readonly MoveEvent[], units: readonly strin
   return last.reason ?? last.message?.slice(cancelledMovePrefix(last.unit ?? "", last.machine ?? "").length);
 }
 
-/** The reason for the move that returns a group after a failed move. `failureOfMove` parses it. */
+/** The reason for the move that returns a group after a failed move. */
 export const whyBack = (unit: string, why: string): string => `${unit} did not become active there: ${why}`;
 
 /** If the last move of these units was a return after a failed move: the unit that failed, and why. */
 export function failureOfMove(
   events: readonly MoveEvent[],
   units: readonly string[],
-): { readonly unit: string; readonly why: string } | undefined {
+): MoveFailure | undefined {
   const last = lastOfMove(events, units);
+  if (last?.failure) return last.failure;
+  // Formats before "reason-fields" stored only a sentence, whose wording is frozen here.
   const text = last?.kind === "moving" ? (last.reason ?? last.message ?? "") : "";
   const [, unit, why] = /(?:^|: )(\S+) did not become active there: (.*)$/s.exec(text) ?? [];
   return unit === undefined || why === undefined ? undefined : { unit, why };

@@ -6,7 +6,9 @@ import type { Proof } from "../lease/proof.ts";
 import { type ApplyContext, decision, done, type Held, refused, request } from "./command.ts";
 import {
   clearLeaving,
+  type MoveFailure,
   noteLeaving,
+  type PlacementBasis,
   placementNumberOf,
   recordPlacement,
   recordRelease,
@@ -24,6 +26,7 @@ interface Place {
     readonly resources: readonly string[];
   }[];
   readonly reason: string;
+  readonly basis?: PlacementBasis;
   /** The units are assigned to this machine, and return there even if it is drained. The key's name is stored in the log. */
   readonly isSeated?: true;
 }
@@ -31,10 +34,16 @@ interface Place {
 export const placementCommands = {
   place: decision(place, {
     format: (command) =>
-      "isSeated" in command ? 9 : command.units.some((unit) => unit.delayS !== undefined) && 8,
+      command.basis
+        ? 12
+        : "isSeated" in command
+          ? 9
+          : command.units.some((unit) => unit.delayS !== undefined) && 8,
   }),
   release: decision(releaseStopped, { format: (command) => ("isLoose" in command ? 9 : command.again && 4) }),
-  move: request(move, { format: (command) => "lossy" in command && 7 }),
+  move: request(move, {
+    format: (command) => (command.isManual || command.failure ? 12 : "lossy" in command && 7),
+  }),
   // The log has this name for the cancellation of a move.
   stay: decision(cancelMove, { format: 4 }),
   "renew-generation": decision(renewGeneration),
@@ -86,7 +95,7 @@ function place(ctx: ApplyContext, command: Place): Answer {
     for (const hooks of hooksOf("state")) hooks.placed?.(ctx, unit, command.machine);
     ctx.state.moves.delete(unit);
     ctx.state.homes.set(unit, command.machine);
-    recordPlacement(ctx, unit, command.machine, command.reason);
+    recordPlacement(ctx, unit, command);
     ctx.changes.units.add(unit);
     ctx.tell({ kind: "placed", unit, machine: command.machine, reason: command.reason });
   }
@@ -136,6 +145,10 @@ export interface Move {
   readonly lossy?: readonly string[];
   /** The move continues a failover, because the units cannot start where they are. */
   readonly isFailover?: true;
+  /** An operator asked for the move. */
+  readonly isManual?: true;
+  /** The units return, because their last move has failed. */
+  readonly failure?: MoveFailure;
   readonly reason: string;
 }
 
@@ -146,12 +159,13 @@ function move(ctx: ApplyContext, command: Move): Answer {
     return refused("machine-unavailable", `machine ${command.to} cannot accept units now`);
   if (!command.from.every((held) => held.machine !== command.to && isHeld(ctx.state, held)))
     return refused("stale-decision", "the placements changed before the move was committed");
+  const { reason, failure } = command;
   for (const { machine, units } of command.from)
     for (const { unit } of units) {
       ctx.state.moves.set(unit, command.to);
-      noteLeaving(ctx, unit, `it was moved: ${command.reason}`, command.isFailover);
+      noteLeaving(ctx, unit, `it was moved: ${reason}`, command);
       ctx.changes.units.add(unit);
-      ctx.tell({ kind: "moving", unit, machine, to: command.to, reason: command.reason });
+      ctx.tell({ kind: "moving", unit, machine, to: command.to, reason, ...(failure && { failure }) });
     }
   for (const hooks of hooksOf("state")) hooks.moving?.(ctx, command);
   return done({ to: to.id, units: command.from.flatMap(({ units }) => units.map(({ unit }) => unit)) });

@@ -1,8 +1,9 @@
 import { describeError, FlotillaError } from "../../util/error.ts";
 import type { Command, CommandOf } from "../cluster/command.ts";
-import { whyBack } from "../cluster/placement-history.ts";
+import { type MoveFailure, whyBack } from "../cluster/placement-history.ts";
 import type { MachineRecord } from "../cluster/state.ts";
 import { hooksOf } from "../feature.ts";
+import { supports } from "../format.ts";
 import { leadershipLost } from "../raft/proposals.ts";
 import { isRunning } from "../reconcile/plan.ts";
 import { wantedOn } from "../reconcile/wanted.ts";
@@ -310,6 +311,7 @@ async function revertMove(
     from: [here],
     reason,
     ...consent,
+    ...(failure && supports(view.state, "reason-fields") && { failure }),
   });
   if (!answer.ok) log("warning", `could not move the unit back: ${answer.message}`, { machine: to });
 }
@@ -343,7 +345,7 @@ type MoveProgress = Exclude<StatusState, "unknown"> | "elsewhere" | "slow";
 function failureIn(
   statusOf: (unit: string) => UnitStatus,
   units: readonly string[],
-): { readonly unit: string; readonly why: string } | undefined {
+): MoveFailure | undefined {
   const failures = units.flatMap((unit) => {
     const status = statusOf(unit);
     return isFailure(status) ? [{ unit, why: describeFailure(status) }] : [];

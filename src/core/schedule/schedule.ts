@@ -1,9 +1,11 @@
 // Chooses the machine for a group of units: ranks the machines, and takes the first that violates no constraint.
 
 import type { CommandOf } from "../cluster/command.ts";
+import type { PlacementBasis } from "../cluster/placement-history.ts";
 import { awaitedMachines } from "../cluster/restore.ts";
 import type { ClusterState, MachineRecord, Placement } from "../cluster/state.ts";
 import { hooksOf } from "../feature.ts";
+import { supports } from "../format.ts";
 import { byMachine, type Refusal, reasonToLeave, refusals, templateOf } from "./constraint.ts";
 import { delayClassOf, isExclusive, resourcesOf } from "./exclusive.ts";
 import { firstAnswer } from "./hooks.ts";
@@ -43,7 +45,7 @@ export function schedule(view: View, name: string, rule: PlacementRule = () => [
     for (const machine of machines.inOrder) {
       const against = [...refusals(view, going, machine), ...rule(view, group, machine.id)];
       if (against.length === 0)
-        return { kind: "place", decision: decide(view, going, machine, machines.reason) };
+        return { kind: "place", decision: decide(view, going, machine, machines.basis) };
       if (going === missing) found.push(...against);
     }
   const none = { machine: null, constraint: "machines", message: "no machine is enrolled" };
@@ -67,9 +69,7 @@ const refusalsOfPeers = (view: View, units: readonly string[]): Refusal[] =>
     message,
   }));
 
-type Candidates =
-  | { readonly inOrder: readonly MachineRecord[]; readonly reason: string }
-  | { readonly refusals: readonly Refusal[] };
+type Candidates = Ranking | { readonly refusals: readonly Refusal[] };
 
 function candidates(view: View, group: readonly string[]): Candidates {
   const placed = group.flatMap((unit) => view.state.placements.get(unit) ?? []);
@@ -90,22 +90,33 @@ function candidates(view: View, group: readonly string[]): Candidates {
     const message = `${first.unit} has not left machine ${first.machine} yet`;
     return { refusals: [{ machine: first.machine, constraint: "takeover", message }] };
   }
-  return { inOrder: [home], reason: `with ${first.unit}` };
+  return { inOrder: [home], basis: { kind: "peer", unit: first.unit } };
 }
 
 /** The group's failover target or move target comes first, then the other machines by rank. */
 function freeCandidates(view: View, group: readonly string[]): Candidates {
   const targets = new Set(group.flatMap((unit) => nextMachineOf(view, unit) ?? []));
-  const { inOrder, reason } = rank(view, group);
-  if (targets.size === 0) return { inOrder, reason };
+  const { inOrder, basis } = rank(view, group);
+  if (targets.size === 0) return { inOrder, basis };
   const isTarget = ({ id }: MachineRecord) => targets.has(id);
   return {
     inOrder: [...inOrder.filter(isTarget), ...inOrder.filter((machine) => !isTarget(machine))],
-    reason: group.some((unit) => view.state.moves.has(unit)) ? "planned move" : "prepared for failover",
+    basis: { kind: group.some((unit) => view.state.moves.has(unit)) ? "move" : "failover" },
   };
 }
 
-function decide(view: View, units: readonly string[], machine: MachineRecord, reason: string) {
+function describeBasis(basis: PlacementBasis): string {
+  if (basis.kind === "peer") return `with ${basis.unit}`;
+  if (basis.kind === "metadata") return `spread by ${basis.keys.join(", ")}`;
+  return {
+    move: "planned move",
+    failover: "prepared for failover",
+    instances: "spread over machines",
+    load: "least loaded",
+  }[basis.kind];
+}
+
+function decide(view: View, units: readonly string[], machine: MachineRecord, basis: PlacementBasis) {
   return {
     kind: "place" as const,
     machine: machine.id,
@@ -116,8 +127,9 @@ function decide(view: View, units: readonly string[], machine: MachineRecord, re
       const resources = resourcesOf(view.catalog, unit);
       return { unit, exclusive, resources, ...(delayS === undefined ? {} : { delayS }) };
     }),
-    reason,
+    reason: describeBasis(basis),
     ...(isAssignedTo(view, units, machine.id) && { isSeated: true as const }),
+    ...(supports(view.state, "reason-fields") && { basis }),
   };
 }
 
@@ -180,7 +192,7 @@ export const failoverTargetOf = (
 /** The machines in the order in which they are tried, and the reason for that order. */
 interface Ranking {
   readonly inOrder: readonly MachineRecord[];
-  readonly reason: string;
+  readonly basis: PlacementBasis;
 }
 
 /**
@@ -215,10 +227,10 @@ export function rank(view: View, units: readonly string[]): Ranking {
   );
   const { keys } = spread;
   const inOrder = ranked.map(({ machine }) => machine);
-  if (keys.length > 0) return { inOrder, reason: `spread by ${keys.join(", ")}` };
+  if (keys.length > 0) return { inOrder, basis: { kind: "metadata", keys } };
   const [first = { siblings: 0, load: 0 }] = ranked;
   const isSpread = ranked.some(({ siblings, load }) => siblings > first.siblings && load < first.load);
-  return { inOrder, reason: isSpread ? "spread over machines" : "least loaded" };
+  return { inOrder, basis: { kind: isSpread ? "instances" : "load" } };
 }
 
 /**

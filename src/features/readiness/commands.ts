@@ -2,13 +2,14 @@ import type { Command } from "commander";
 import type { MachineRef } from "../../api/contract/common.ts";
 import { isRunning, processStatus } from "../../api/contract/health.ts";
 import { describeProblem, needsAttention, type Problem } from "../../api/contract/problem.ts";
-import type { Observed, Reason, UnitView } from "../../api/contract/unit.ts";
+import type { HistoryEntryView, Observed, Reason, UnitView } from "../../api/contract/unit.ts";
 import { exitCodes } from "../../cli/exit.ts";
 import { askForMachine, callMachine, formatMachine } from "../../cli/machines/names.ts";
 import { output, print, printJson, showProgress, tell } from "../../cli/output/terminal.ts";
 import { openSession } from "../../cli/session.ts";
 import { journalTailOf } from "../../cli/units/failures.ts";
 import { matchesUnit, selectUnit } from "../../cli/units/selection.ts";
+import { basisOf, wasMovedManually } from "../../compat/commands/earlier-sentences.ts";
 import { formatTimeSpan } from "../../core/unit/values.ts";
 import { inTermsOf, withComposeKeys } from "../containers/decisions/compose/hints.ts";
 import { formatBackup, formatVerified } from "../datasets/commands/backup-age.ts";
@@ -487,30 +488,27 @@ function explainPlacement({ unit, group, stays, others }: WhyAnswer): string[] {
   const peers = group.filter((one) => one !== name);
   const together = peers.length > 0 ? [`It always runs on the same machine as ${someOf(peers)}.`] : [];
   if (!machine || !present || present.until !== null) return together;
-  const cause = before?.why?.replace(
-    /^it was moved: (requested by an operator|asked for)$/,
-    "it was moved manually",
-  );
+  const cause = before && wasMovedManually(before) ? "it was moved manually" : (before?.why ?? undefined);
   const left =
     cause === undefined ? [] : [`It left ${shortName(before?.machine ?? machine)} because ${cause}.`];
   const isOnly = others.length > 0 && others.every(({ reasons }) => reasons.length > 0);
-  const there = placementReason(present.reason ?? "", shortName(machine), isOnly);
+  const there = placementReason(present, shortName(machine), isOnly);
   return [[...left, ...there].join(" "), suggest(`history ${name}`), ...together];
 }
 
 /** The scheduler's reason as a sentence. A planned move has been explained before. */
-function placementReason(reason: string, machine: string, isOnly: boolean): string[] {
-  const [, peer] = /^with (.+)$/.exec(reason) ?? [];
-  const [, key] = /^spread by (.+)$/.exec(reason) ?? [];
-  if (reason === "planned move") return [];
-  if (peer !== undefined) return [`It was placed on ${machine} to run with ${peer}.`];
-  if (reason === "prepared for failover" || reason === "stood by")
+function placementReason(entry: HistoryEntryView, machine: string, isOnly: boolean): string[] {
+  const basis = basisOf(entry);
+  if (basis?.kind === "move") return [];
+  if (basis?.kind === "peer") return [`It was placed on ${machine} to run with ${basis.unit}.`];
+  if (basis?.kind === "failover")
     return [`${machine} was prepared as its failover target while the previous machine was unreachable.`];
   if (isOnly) return [`${machine} is currently the only eligible machine.`];
-  if (reason === "spread over machines") return [`${machine} had the fewest instances of its template.`];
-  if (key !== undefined) return [`It was placed on ${machine} to spread its instances by ${key}.`];
-  if (reason === "least loaded") return [`${machine} had the fewest units of all eligible machines.`];
-  return [`It was placed on ${machine}: ${reason || "the reason was not recorded"}.`];
+  if (basis?.kind === "instances") return [`${machine} had the fewest instances of its template.`];
+  if (basis?.kind === "metadata")
+    return [`It was placed on ${machine} to spread its instances by ${basis.keys.join(", ")}.`];
+  if (basis?.kind === "load") return [`${machine} had the fewest units of all eligible machines.`];
+  return [`It was placed on ${machine}: ${entry.reason || "the reason was not recorded"}.`];
 }
 
 /** A machine as a command-line argument. */

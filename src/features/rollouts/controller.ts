@@ -1,6 +1,7 @@
 import type { CommandOf } from "../../core/cluster/command.ts";
 import { placementNumberOf } from "../../core/cluster/placement-history.ts";
 import type { UnitRecord } from "../../core/cluster/state.ts";
+import { supports } from "../../core/format.ts";
 import type { LeaderContext } from "../../core/leader/context.ts";
 import { isUnobserved } from "../../core/leader/decisions/situation.ts";
 import { startingPeer } from "../../core/leader/decisions/slow-starts.ts";
@@ -61,11 +62,13 @@ function findingOn(leader: LeaderContext & Checks, unit: string, machine: string
     ? startingPeer({ view, machines: controllers }, leader, unit, machine)
     : undefined;
   if (peer !== undefined) return { ...statusWith("slow-start"), why: `${peer} is still starting` };
-  const why =
-    status.code === "process-failed" || status.code === "restarting"
-      ? `${unit} failed on ${address}: systemd reports load=${load}, active=${active}, sub=${sub}`
-      : `${unit} ${inTermsOf(view.catalog.get(unit), describeFailedStart(status, address))}`;
-  return { ...status, why };
+  const hasExited = status.code === "process-failed" || status.code === "restarting";
+  const why = hasExited
+    ? `${unit} failed on ${address}: systemd reports load=${load}, active=${active}, sub=${sub}`
+    : `${unit} ${inTermsOf(view.catalog.get(unit), describeFailedStart(status, address))}`;
+  if (!supports(view.state, "reason-fields")) return { ...status, why };
+  const failedOn = hasExited || status.code === "step-failed" ? machine : undefined;
+  return { ...status, why, cause: { unit, ...(failedOn !== undefined && { failedOn }) } };
 }
 
 const unreachable = ({ view }: LeaderContext, unit: string, machine: string): Finding => ({
@@ -193,6 +196,7 @@ function createVerifier(leader: Leader): Part {
       goesBack,
       reason: problem === undefined ? why : `${why}; rollback is not possible: ${problem}`,
       again: goesBack ? withUsers(view, names) : [],
+      ...(goesBack && verdict.cause && { cause: verdict.cause }),
     });
     if (!answer.ok)
       log("info", `could not finish verifying the new revision: ${answer.message}`, { unit: names[0] ?? "" });

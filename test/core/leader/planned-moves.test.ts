@@ -1,6 +1,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { viewHistory } from "../../../src/api/routes/placement.ts";
+import { viewEvent } from "../../../src/api/views/event.ts";
 import { worded } from "../../../src/core/cluster/events.ts";
+import { failureOfMove } from "../../../src/core/cluster/placement-history.ts";
 import { movingTo } from "../../../src/core/schedule/wanted.ts";
 import { sleep } from "../../../src/util/clock.ts";
 import { leading } from "./leading.ts";
@@ -104,6 +107,16 @@ test("a unit that does not become active goes back, once, and is said to be on i
   assert.match(
     told.at(-1)?.message ?? "",
     /from machine m2 to m1: redis.service did not become active there: the unit failed/,
+  );
+  const reworded = replica.state.events.map((event) => ({
+    ...viewEvent(replica.state, event, undefined),
+    message: "reworded",
+  }));
+  for (const events of [told, reworded])
+    assert.is(failureOfMove(events, ["redis.service"])?.unit, "redis.service");
+  assert.equal(
+    viewHistory(replica.state, "redis.service").map((entry) => entry.wasMovedManually),
+    [true, undefined, undefined],
   );
 
   machines["m1"]!.become("redis.service", "failed");

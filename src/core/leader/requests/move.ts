@@ -1,4 +1,5 @@
 import { hooksOf } from "../../feature.ts";
+import { supports } from "../../format.ts";
 import { requestCancelled } from "../clients.ts";
 import { untilObserved } from "../first-observation.ts";
 import type { Leader } from "../leader.ts";
@@ -99,7 +100,8 @@ function beginMove(
         await untilAttended();
         signal.throwIfAborted();
         isProposed = true;
-        return resultOf(await propose(command, key));
+        const manual = supports(leader.view.state, "reason-fields") && { isManual: true as const };
+        return resultOf(await propose({ ...command, ...manual }, key));
       });
     });
   };

@@ -6,6 +6,7 @@ import { print } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { throwOnFailures } from "../../../cli/units/failures.ts";
 import { failuresAmong, type UnitFailure } from "../../../cli/units/wait.ts";
+import { sharesFailure } from "../../../compat/commands/earlier-sentences.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { RolloutView } from "../routes/hooks.ts";
 
@@ -99,10 +100,10 @@ export const rolloutFailed = ({ name, kind, reason }: RolloutView): FlotillaErro
 /** The units that a failed rollout has rolled back, as they are now. */
 export const failuresOf = (
   session: Session,
-  { units, reason }: RolloutView,
+  rollout: RolloutView,
   timeoutMs: number,
 ): Promise<UnitFailure[]> =>
-  failuresAmong(session, units, ({ undone }) => !!undone && !!reason?.startsWith(undone.reason), timeoutMs);
+  failuresAmong(session, rollout.units, (unit) => sharesFailure(unit, rollout), timeoutMs);
 
 /** Follows a rollout to its end. @throws FlotillaError `replace-undone`, `rollout-failed` */
 export async function completeRollout(

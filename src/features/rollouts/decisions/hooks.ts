@@ -7,7 +7,14 @@ import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { holdsMs, isFailure, type UnitStatus } from "../../../core/unit/status.ts";
 import { isPart } from "../../../core/unit/unit.ts";
-import { isRestart, type Rollout, type RolloutProgress, type RolloutStep } from "../state/hooks.ts";
+import {
+  type Failure,
+  type FailureCause,
+  isRestart,
+  type Rollout,
+  type RolloutProgress,
+  type RolloutStep,
+} from "../state/hooks.ts";
 import { revisionsOf } from "../state/revisions.ts";
 
 /*
@@ -27,6 +34,7 @@ import { revisionsOf } from "../state/revisions.ts";
 /** A status, with the reason that is recorded if it fails a verification. */
 export interface Finding extends UnitStatus {
   readonly why: string;
+  readonly cause?: FailureCause;
 }
 
 /** Undefined if the unit is not meant to run, or if no machine can take it. */
@@ -152,15 +160,20 @@ function decideStart({ view, conditionOf }: RolloutFacts, rollout: Rollout): Adv
   return { progress: { stage: "draining" }, holdMs: 0 };
 }
 
+const failureWith = (reason: string, { cause }: Pick<Failure, "cause">): Failure => ({
+  reason,
+  ...(cause && { cause }),
+});
+
 /** The first failure among the units that the rollout has changed. */
-function failureOf(facts: RolloutFacts, rollout: Rollout): string | undefined {
+function failureOf(facts: RolloutFacts, rollout: Rollout): Failure | undefined {
   const { units } = facts.view.state;
   for (const step of reachedSteps(rollout).filter(({ wasDown }) => !wasDown))
     for (const unit of step.units) {
       const [record, condition] = [units.get(unit), facts.conditionOf(unit, step.machine)];
       if (record?.undone && hasDefinition(facts.view, unit, changeOf(rollout, unit).from))
-        return record.undone.reason;
-      if (condition && isFailure(condition) && !record?.trial) return condition.why;
+        return failureWith(record.undone.reason, record.undone);
+      if (condition && isFailure(condition) && !record?.trial) return failureWith(condition.why, condition);
     }
   return undefined;
 }
@@ -170,7 +183,7 @@ function failureBeforeLastServing(
   facts: RolloutFacts,
   rollout: Rollout,
   step: RolloutStep,
-): string | undefined {
+): Failure | undefined {
   if (rollout.phase !== "updating" || isRestart(rollout)) return undefined;
   const others = rollout.steps
     .filter((other) => other !== step)
@@ -179,7 +192,10 @@ function failureBeforeLastServing(
     .flatMap((other) => conditionsOf(facts, other))
     .find((one) => one && isFailure(one));
   if (!failure || others.some((one) => one?.state === "ready")) return undefined;
-  return `${failure.why}; ${step.units.join(", ")} was left alone, because no other instance serves`;
+  return failureWith(
+    `${failure.why}; ${step.units.join(", ")} was left alone, because no other instance serves`,
+    failure,
+  );
 }
 
 const reachedSteps = ({ steps, position, stage }: Rollout): readonly RolloutStep[] =>
@@ -220,12 +236,12 @@ export function minHealthyMsOfRequest(view: View, records: readonly UnitRecord[]
 }
 
 /** A global unit has one definition, which would reach all machines if its rollout just ended. */
-function afterFailure(facts: RolloutFacts, rollout: Rollout, reason: string): Partial<RolloutProgress> {
+function afterFailure(facts: RolloutFacts, rollout: Rollout, failure: Failure): Partial<RolloutProgress> {
   const isManual = ({ units }: RolloutStep): boolean =>
     units.some((unit) => facts.view.catalog.get(unit)?.flotilla.rollsBack === false);
   const stays =
     reachedSteps(rollout).some(isManual) && rollout.steps.every(({ machine }) => machine === undefined);
-  return stays ? { phase: "failed", reason } : reversal(facts, rollout, reason);
+  return { ...(stays ? { phase: "failed" } : reversal(facts, rollout, failure.reason)), ...failure };
 }
 
 /** The progress that stops a rollout and restores the units that it has changed. */

@@ -11,6 +11,7 @@ import {
 import { UNITS_PER_REQUEST_MAX } from "../../../api/contract/parts.ts";
 import {
   fileView,
+  releaseFailure,
   restartRequest,
   revisionAnswer,
   submitAnswer,
@@ -106,6 +107,7 @@ const rolloutView = z.strictObject({
     .enum(["updating", "reverting", "completed", "failed"])
     .describe("`failed`: the rollout has ended, and the changed units were rolled back where possible"),
   reason: z.string().nullable().describe("why the rollout is being reverted or has failed"),
+  cause: releaseFailure.optional(),
   units: z.array(unitName),
   steps: z
     .array(
@@ -252,6 +254,7 @@ function viewRollout(leading: Leading, rollout: Rollout): RolloutView {
   };
   return {
     ...{ name, id, reason, units, status: phase },
+    ...(rollout.cause && { cause: rollout.cause }),
     kind: isRestart(rollout) ? "restart" : "release",
     startedAt: new Date(rollout.startedAt).toISOString(),
     steps: rollout.steps.map((step, index) => ({

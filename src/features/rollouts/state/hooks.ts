@@ -75,10 +75,22 @@ interface Verification {
   readonly starts?: { readonly former: number; readonly tried: number };
 }
 
-/** A definition that failed and was rolled back. */
-interface Undone {
-  readonly hash: string;
+/** The unit that failed its verification. */
+export interface FailureCause {
+  readonly unit: string;
+  /** The machine, if the start or the process failed there. */
+  readonly failedOn?: string;
+}
+
+export interface Failure {
   readonly reason: string;
+  /** Absent if no unit failed, or if an older format recorded the reason. */
+  readonly cause?: FailureCause;
+}
+
+/** A definition that failed and was rolled back. */
+interface Undone extends Failure {
+  readonly hash: string;
 }
 
 /** Gives the submitted units their revisions, and begins the verification of those that run. */
@@ -138,17 +150,19 @@ function afterRequest({ trial, undone, ...record }: UnitRecord, desired: Desired
   return trial !== undefined && desired === "launched" ? { ...record, trial } : record;
 }
 
-interface EndVerification {
+interface EndVerification extends Failure {
   /** The units, each with the generation on which the decision is based. */
   readonly units: Held["units"];
   readonly goesBack: boolean;
-  readonly reason: string;
   /** The placed units to restart, including those that depend on the units that are rolled back. */
   readonly again: readonly string[];
 }
 
 /** Accepts the new definitions, or rolls all the units back and restarts them on their machines. */
-function endVerification(ctx: ApplyContext, { units, goesBack, reason, again }: EndVerification): Answer {
+function endVerification(
+  ctx: ApplyContext,
+  { units, goesBack, reason, cause, again }: EndVerification,
+): Answer {
   const { state, changes, tell } = ctx;
   const needsVerification = ({ unit, generation }: (typeof units)[number]) => {
     const record = state.units.get(unit);
@@ -165,7 +179,7 @@ function endVerification(ctx: ApplyContext, { units, goesBack, reason, again }: 
       tell({ kind: "kept", unit, reason });
       continue;
     }
-    revertUnit(ctx, record, trial.former, reason);
+    revertUnit(ctx, record, trial.former, reason, cause);
   }
   startAgain(ctx, again);
   for (const [unit, generation] of starts) keepStart(state, unit, generation);
@@ -173,13 +187,19 @@ function endVerification(ctx: ApplyContext, { units, goesBack, reason, again }: 
 }
 
 /** Restores an earlier definition, and records why the current one was not kept. */
-function revertUnit(ctx: ApplyContext, record: UnitRecord, contents: Definition, reason: string): void {
+function revertUnit(
+  ctx: ApplyContext,
+  record: UnitRecord,
+  contents: Definition,
+  reason: string,
+  cause: FailureCause | undefined,
+): void {
   const { state } = ctx;
   const { name, desired, hasDataDelay } = record;
   forgetFailures(ctx, name);
   const generation = ++state.generation;
   const { files, ...former } = contents;
-  const undone = { hash: record.hash, reason };
+  const undone = { hash: record.hash, reason, ...(cause && { cause }) };
   const delay = hasDataDelay && { hasDataDelay };
   const withFiles = files === undefined ? {} : { files, filesVersion: generation };
   const revision = formerRevision(ctx, record, contents, reason);
@@ -213,6 +233,7 @@ export interface RolloutProgress {
   readonly phase: "updating" | "reverting" | "completed" | "failed";
   /** Why the rollout was reverted or has failed. */
   readonly reason: string | null;
+  readonly cause?: FailureCause;
   /** The steps of the current phase. */
   readonly steps: readonly RolloutStep[];
   readonly position: number;
@@ -315,7 +336,13 @@ function changeUnits(ctx: ApplyContext, rollout: Rollout, step: RolloutStep, sub
   for (const { name, text, hash, files = [] } of isReverting ? submission.units : []) {
     const record = state.units.get(name);
     if (record?.desired === "launched" && step.units.includes(name))
-      revertUnit(ctx, record, { text, hash, ...(files.length > 0 && { files }) }, rollout.reason ?? "");
+      revertUnit(
+        ctx,
+        record,
+        { text, hash, ...(files.length > 0 && { files }) },
+        rollout.reason ?? "",
+        rollout.cause,
+      );
   }
   submit(ctx, submission);
   let record = state.units.get(first);
@@ -373,9 +400,9 @@ const nameRollout = ({ unit, isRestart }: EventFields["rollout-started"]): strin
 
 const commands = {
   "rollout-begin": request(beginRollout, { format: 10 }),
-  "rollout-advance": request(advanceRollout, { format: 10 }),
+  "rollout-advance": request(advanceRollout, { format: ({ progress }) => (progress.cause ? 12 : 10) }),
   "restore-points": request(recordRestorePoints, { format: 12 }),
-  "end-trial": decision(endVerification),
+  "end-trial": decision(endVerification, { format: ({ cause }) => cause && 12 }),
 };
 
 declare module "../../../core/cluster/command.ts" {

@@ -19,6 +19,7 @@ test("a unit is started once what it comes after is active on another machine, a
   );
   await pass(1_000);
   assert.is(pending(), "after db.service, which has not been started");
+  assert.is(viewUnit(leader, "app.service")?.startsAfter, "db.service");
   assert.is.not(machines["m1"]?.active.get("app.service"), "active");
   await requests.desire(["db.service"], "launched", "go");
   await pass(1_000);

@@ -9,7 +9,20 @@ const service = "[Service]\nExecStart=/bin/x\n";
 /** The sentences about a unit before its last events. */
 async function told(cluster: ServedCluster, unit: string, journal: readonly string[] = []): Promise<string> {
   const { json } = await cluster.ask("GET", `/v1/units/${unit}/why`);
-  const lines = explain(whyAnswer.parse(json), journal, cluster.clock.wall());
+  const answer = whyAnswer.parse(json);
+  const explainWith = (change: object) =>
+    explain(
+      { ...answer, stays: answer.stays.map((entry) => ({ ...entry, ...change })) },
+      journal,
+      cluster.clock.wall(),
+    );
+  const lines = explainWith({});
+  assert.equal(explainWith({ reason: "reworded" }), lines);
+  assert.equal(
+    explainWith({ basis: undefined, wasMovedManually: undefined }),
+    lines,
+    "as from release 0.6.0",
+  );
   return lines.slice(0, lines.indexOf("Recent events:")).join("\n");
 }
 

@@ -56,6 +56,7 @@ test("what does not start gets its former contents back where it is, with one mo
     record()?.undone?.reason ?? "",
     /web.service failed on .*: systemd reports load=loaded, active=failed, sub=failed/,
   );
+  assert.equal(record()?.undone?.cause, { unit: name, failedOn: before });
   assert.is(kinds().at(-1), "went-back");
   assert.is(home(name), before);
   assert.is(machine.active.get(name), "active");
