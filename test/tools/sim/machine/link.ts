@@ -1,3 +1,4 @@
+import { runEngine } from "../whole/mirrors.ts";
 import { isLeaseTarget, namesOf } from "../../../../src/core/lease/paths.ts";
 import type { MachineLink, Registration } from "../../../../src/core/machine/link.ts";
 import { openSession } from "../../../../src/core/machine/session.ts";
@@ -106,6 +107,8 @@ export async function connectSimulated(
             else refuse(new FlotillaError("hook-failed", "the instance is not running"));
           },
         }),
+      runVolumeEngine: (args, input) =>
+        connection.ask({ what: "read", by: "files", run: (boot, answer) => answer(runEngine(world.mirrors, at, boot, args, input)) }),
       askCopies: async () => ({ kind: "silent" }),
       findListeners: async () => [],
       tryPort: async () => undefined,

@@ -100,6 +100,7 @@ export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world
     boot.life.end();
     world.off.add(id);
     world.judge.off(id);
+    world.mirrors.off(id);
     world.copies.ended(id, boot.id);
     for (const cell of boot.systemd.cells()) if (cell.copy) world.judge.ended(id, boot.id, cell.copy.name);
   };

@@ -1,3 +1,4 @@
+import { syncVolumeMutants } from "./sync-volumes.ts";
 import { delayMutants } from "./delays.ts";
 import { leaseMutants } from "./lease.ts";
 import { memberMutants } from "./members.ts";
@@ -16,4 +17,5 @@ export const mutants: Readonly<Record<string, Mutant>> = {
   ...replicaSetMutants,
   ...memberMutants,
   ...rolloutMutants,
+  ...syncVolumeMutants,
 };

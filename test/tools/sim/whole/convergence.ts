@@ -1,3 +1,4 @@
+import { isRedundant, MIRRORED } from "./mirrors.ts";
 import { enabledFeatures } from "../../../../src/core/feature.ts";
 import type { Leader } from "../../../../src/core/leader/leader.ts";
 import { closureOf } from "../../../../src/core/schedule/catalog.ts";
@@ -86,6 +87,8 @@ function convergenceOfFeatures(leader: Leader, world: Stage["world"]): string[] 
     found.push(
       `the replica set is not whole: ${JSON.stringify(leader.replicaSets.statusOf("db@1.service"))}`,
     );
+  const volume = leader.syncVolumes.statusOf(MIRRORED);
+  if (volume && (volume.copies < 2 || !isRedundant(world.mirrors))) found.push(`the volume lacks a good copy: ${JSON.stringify(volume)}`);
   // Nothing is sick any more.
   for (const unit of view.state.units.keys())
     if (healthFailureOf(view.state, unit) && copies.some((copy) => copy.unit === unit))

@@ -1,3 +1,4 @@
+import { createMirrors } from "./mirrors.ts";
 import { createCuts } from "../cuts.ts";
 import { createSimulatedNetwork } from "../network.ts";
 import { createCopies } from "./copies.ts";
@@ -40,6 +41,7 @@ export function createWorld(settings: Settings, sharedPath?: string): World {
     storage: createStorage(around),
     sharing: createSharing(around, sharedPath),
     copies: createCopies(around),
+    mirrors: createMirrors(around),
     replication: createReplication(around),
   };
 }

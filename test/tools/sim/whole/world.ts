@@ -1,3 +1,4 @@
+import type { Mirrors } from "./mirrors.ts";
 import type { VirtualClock } from "../clock.ts";
 import type { Cuts } from "../cuts.ts";
 import type { Boot } from "../machine/machine.ts";
@@ -25,6 +26,7 @@ export interface World {
   /** Of a service's data. */
   readonly copies: Copies;
   readonly replication: Replication;
+  readonly mirrors: Mirrors;
   readonly judge: Judge;
   /** A bug that is planted in the simulated machine. */
   readonly mutant: string | undefined;

@@ -1,3 +1,5 @@
+import { syncVolume } from "./sync-volumes.ts";
+import { syncVolumeScripts } from "../scripts/sync-volumes.ts";
 import { careless } from "../scripts/careless.ts";
 import { delayScripts } from "../scripts/delays.ts";
 import { fencingScripts } from "../scripts/fencing.ts";
@@ -39,6 +41,7 @@ export const themes = {
   replicas: replicaSet("lease"),
   "fast-replicas": replicaSet("standbys"),
   "early-files": earlyFiles,
+  sync: syncVolume,
   careless,
   rollouts,
   ...delayScripts,
@@ -47,5 +50,6 @@ export const themes = {
   ...rolledBackScripts,
   ...replicaSetScripts,
   ...newLeaderScripts,
+  ...syncVolumeScripts,
 } satisfies Record<string, Theme>;
 export type ThemeName = keyof typeof themes;

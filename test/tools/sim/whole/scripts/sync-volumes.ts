@@ -1,0 +1,120 @@
+import { acceptDataLoss } from "../../../../../src/features/datasets/requests.ts";
+import { isRedundant, MIRRORED } from "../mirrors.ts";
+import { ledger } from "../themes/sync-volumes.ts";
+import { scripted, type Tools } from "./script.ts";
+
+function volumeTools({ world, machines, members, leader, expect, wait }: Tools) {
+  const { mirrors, cuts } = world;
+  const record = () => leader().view.state.syncVolumes.get(MIRRORED)!;
+  const writing = async () => {
+    const before = mirrors.acknowledged;
+    await expect("stuck: no write is acknowledged", () => mirrors.acknowledged > before + 5);
+  };
+  return {
+    record,
+    writing,
+    /** Waits for two good copies, and returns the primary, the secondary and the third machine. */
+    mirrored: async () => {
+      await expect("stuck: there is no second copy", () => record()?.phase === "mirrored" && isRedundant(mirrors), 120_000);
+      await writing();
+      await wait(15_000);
+      const pair = [record().primary, record().secondary].map((copy) => machines.find(({ id }) => id === copy?.machine)!);
+      return [pair[0]!, pair[1]!, machines.find((machine) => !pair.includes(machine))!] as const;
+    },
+    /** The machine receives nothing more, but its last answer still arrives. */
+    deafen: ({ id }: { id: string }) => {
+      for (const other of [...members, ...machines]) cuts.cut(other.id, id);
+    },
+  };
+}
+
+/** One case for each safety rule of the state machine. */
+const rules = scripted([ledger], async (tools) => {
+  const { world, operators, wait, leader } = tools;
+  const { mirrors, cuts, judge, clock } = world;
+  const { record, writing, mirrored, deafen } = volumeTools(tools);
+
+  let [primary, secondary] = await mirrored();
+  await operators.move(MIRRORED, secondary.id, clock.now() + 60_000);
+  await wait(10_000);
+  if (mirrors.discards > 0) judge.object("a planned move discards unsynced writes");
+
+  // An isolated primary must not write during the rest of its lease.
+  [primary] = await mirrored();
+  deafen(primary);
+  await wait(15_000);
+  await writing();
+
+  // The primary is isolated just as it reports that the secondary has caught up.
+  mirrors.onReport = ({ order, peer, image }) => {
+    if (order.role !== "primary" || peer?.disk !== "current") return;
+    mirrors.onReport = () => {};
+    deafen({ id: image.machine });
+  };
+  cuts.heal();
+  await wait(40_000);
+  cuts.heal();
+
+  // The secondary is stale when the primary fails, and a decision from before that arrives late.
+  [primary, secondary] = await mirrored();
+  const earlier = record();
+  cuts.cut(primary.id, secondary.id);
+  await writing();
+  primary.powerOff();
+  await leader().syncVolumes.change(MIRRORED, earlier, { isFull: true });
+  await wait(20_000);
+  cuts.heal();
+  primary.powerOn();
+
+  // The secondary's disk fails just before the primary does, so the leader never hears of it.
+  [primary, secondary] = await mirrored();
+  mirrors.failing.add(secondary.id);
+  for (const member of tools.members) cuts.cut(primary.id, member.id);
+  await wait(500);
+  primary.powerOff();
+  mirrors.failing.clear();
+  await wait(20_000);
+  if (record().phase === "alone" && record().primary.machine === secondary.id) judge.object("a stale copy is recorded as the only good one");
+  cuts.heal();
+  primary.powerOn();
+  await mirrored();
+});
+
+/** Copies are replaced, a failed disk is left, and a stale copy is used only with consent. */
+const repairs = scripted([ledger], async (tools) => {
+  const { world, operators, members, wait, expect, hostOf, leader } = tools;
+  const { mirrors, judge, clock } = world;
+  const { writing, mirrored } = volumeTools(tools);
+
+  const [first] = await mirrored();
+  first.powerOff();
+  await writing();
+  await mirrored();
+  first.powerOn();
+  await expect("a replaced copy is not deleted", () => mirrors.images.size === 2);
+  await operators.move(MIRRORED, first.id, clock.now() + 60_000);
+  await expect("stuck: no move to a third machine", () => hostOf(ledger) === first);
+
+  await mirrored();
+  mirrors.failing.add(first.id);
+  await wait(1_000);
+  const [primary, secondary] = await mirrored();
+  mirrors.failing.clear();
+
+  secondary.powerOff();
+  const kept = mirrors.acknowledged;
+  await writing();
+  const { image } = mirrors.devices.get(primary.id)!;
+  primary.powerOff();
+  secondary.powerOn();
+  await wait(40_000);
+  if (!leader().view.state.events.some(({ kind }) => kind === "data-waiting")) judge.object("the wait is not reported");
+  mirrors.acknowledged = kept;
+  await acceptDataLoss(members[0]!.running!.leadership!.leading()!.requests, MIRRORED, "consent");
+  await writing();
+  primary.powerOn();
+  await mirrored();
+  if (!mirrors.images.has(image) || image.writes <= kept) judge.object("the copy with the lost writes is not kept");
+});
+
+export const syncVolumeScripts = { "sync-rules": rules, "sync-repairs": repairs };
