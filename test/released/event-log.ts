@@ -1,3 +1,4 @@
+import { mirrored } from "../features/sync-volumes/volume.ts";
 import { machine as enrolment } from "../core/cluster/state.ts";
 
 const lease = { ttlMs: 5_000, marginMs: 1_000 };
@@ -229,4 +230,10 @@ export function* eventLog(state) {
   yield { kind: "confirm-dead", machine: "b", held: [held(second)], operator: "kim", earlyMs: 1_200 };
   yield { kind: "remove-machine", machine: "b" };
   yield { kind: "forget-machine", machine: "b" };
+
+  if (state.format >= 12)
+    for (const [epoch, phase] of ["mirrored", "alone"].entries()) {
+      const volume = { ...mirrored, unit: "ledger.service", phase, epoch: epoch + 1 };
+      yield { kind: "sync-volume", name: volume.unit, expected: { epoch, home: null }, volume };
+    }
 }

@@ -1,0 +1,92 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { restoreState } from "../../../src/core/cluster/restore.ts";
+import { choosePlacement } from "../../../src/core/schedule/schedule.ts";
+import { createView } from "../../../src/core/schedule/view.ts";
+import { parseUnit } from "../../../src/core/unit/unit.ts";
+import { datasetInVolume } from "../../../src/features/datasets/options/data.ts";
+import { derivedUnitsFor } from "../../../src/features/datasets/scripts/derived-units.ts";
+import { establish } from "../../../src/features/sync-volumes/decisions/establish.ts";
+import { describeVolume } from "../../../src/features/sync-volumes/decisions/status.ts";
+import { decideVolume } from "../../../src/features/sync-volumes/decisions/volume.ts";
+import { parseReport } from "../../../src/features/sync-volumes/scripts.ts";
+import { testCluster } from "../../core/cluster/state.ts";
+import { GIB, mirrored } from "./volume.ts";
+
+// The simulator's scenes sync, sync-rules and sync-repairs test the state machine.
+
+const name = "db.service";
+const service = (standby) => parseUnit(name, `[Service]\nExecStart=/bin/db\n[X-Flotilla]\nData=/srv/db\nDataStandby=${standby}\n`);
+
+function situation(volume, standby = "sync") {
+  const cluster = testCluster("a", "b", "c");
+  const paths = { directory: datasetInVolume(name), mounts: ["/srv/db"] };
+  const units = [service(standby), ...derivedUnitsFor(service(standby), { paths, standby: undefined })];
+  cluster.submit(Object.fromEntries(units.map((unit) => [unit.name, unit.text])), "launched");
+  if (volume) cluster.state.syncVolumes.set(name, volume);
+  return { view: createView(cluster.state, parseUnit), machines: new Map(), wallMs: 1_000 };
+}
+
+/** `records` has the stored record of each machine that answers, or null if it has no copy. */
+function observed({ records = { a: mirrored, b: mirrored, c: null }, free = {}, report = "", isPrivate = () => false }) {
+  const healthy = `epoch 10\ndisk current\npeer_disk current\nmount yes\nbytes ${2 * GIB}`;
+  const surveyOf = (machine) => {
+    const record = records[machine];
+    const copy = [record?.primary, record?.secondary].find((one) => one?.machine === machine);
+    const copies = copy ? [{ ...copy, name, record, bytes: 2 * GIB, disk: "unverified" }] : [];
+    return record === undefined ? undefined : { missing: [], isPrivate: isPrivate(machine), freeBytes: (free[machine] ?? 100) * GIB, copies };
+  };
+  return { stalledMs: 0, surveyOf, reportOf: () => parseReport(`${report}\n${healthy}`) };
+}
+
+const decide = (seen, volume = mirrored, standby = "sync") => decideVolume(situation(volume, standby), name, volume, observed(seen));
+const filled = (share) => `used ${share * 2 * GIB}\navailable ${(1 - share) * 2 * GIB}`;
+
+test("a bad size is refused, and the option needs format 12", () => {
+  for (const value of ["sync 10", "sync 0", "sync big", "sync 1G 2G", "sync -1G"])
+    assert.throws(() => service(value), ({ code }) => code === "flotilla-option-invalid", value);
+  assert.is(service("sync 1.5T").flotilla.data.volumeBytes, 1536 * GIB);
+  assert.is(service("sync").flotilla.format, 12);
+});
+
+test("a volume grows when it fills, when it is declared larger, and for a restore", () => {
+  assert.is(decide({ report: filled(0.6) }), undefined);
+  assert.equal(decide({ report: filled(0.75) }), { bytes: 3 * GIB });
+  assert.equal(decide({ report: filled(0.1) }, mirrored, "sync 8G"), { bytes: 8 * GIB });
+  assert.equal(decide({ report: `${filled(0.5)}\nwanted ${7 * GIB}` }), { bytes: 10 * GIB });
+});
+
+test("it does not grow without a measurement, or fill the disk of either machine", () => {
+  assert.is(decide({}), undefined);
+  for (const machine of ["a", "b"]) assert.equal(decide({ report: filled(0.85), free: { [machine]: 1.2 } }), { isFull: true });
+});
+
+test("the link is encrypted unless both machines declare a private network", () => {
+  const plain = { ...mirrored, isEncrypted: false };
+  assert.equal(decide({ isPrivate: () => true }), { isEncrypted: false });
+  assert.is(decide({ isPrivate: () => true, records: { a: mirrored } }), undefined);
+  assert.equal(decide({ isPrivate: (machine) => machine === "a" }, plain), { isEncrypted: true });
+});
+
+const failedOver = { ...mirrored, epoch: 12, phase: "alone", primary: mirrored.secondary, secondary: mirrored.primary };
+
+test("a restored or new cluster takes the latest record from the machines, once all have answered", () => {
+  const { state } = situation(mirrored).view;
+  const restored = restoreState(state, "new", { savedAt: 0, at: 0 }).syncVolumes.get(name);
+  assert.is(choosePlacement(situation(restored).view, name).kind, "refused");
+  for (const known of [restored, undefined]) {
+    const find = (records) => establish(situation(known), name, name, observed({ records }));
+    assert.equal(find({ a: mirrored, b: failedOver, c: null }), { ...failedOver, epoch: 1_000 });
+    assert.ok(find({ a: mirrored, c: null }).isUnconfirmed);
+    assert.ok(find({ a: mirrored, b: null, c: null }).isUnconfirmed, "the other disk was replaced");
+  }
+});
+
+test("the status shows the progress of a rebuild, or the port to open", () => {
+  const status = (report) => describeVolume(situation(failedOver).view, name, failedOver, observed({ report }));
+  const { state, copies, progress } = status(`peer_disk partial\nunsynced ${GIB / 2}`);
+  assert.equal([state, copies, progress], ["rebuilding", 1, 75]);
+  assert.match(status("peer_disk unknown").problem, "UDP port 17800");
+});
+
+test.run();
