@@ -1,4 +1,5 @@
 import { basename, dirname, join } from "node:path";
+import { drbdWarnings } from "../compat/drbd.ts";
 import { readReleases } from "../compat/released-templates.ts";
 import { sharedKeyWarnings } from "../compat/shared-key.ts";
 import { FlotillaError } from "../util/error.ts";
@@ -35,7 +36,11 @@ export async function renderArgument(
   return {
     ...rendered,
     files,
-    warnings: [...splitWarnings(template.parameters, settings), ...sharedKeyWarnings(rendered.text)],
+    warnings: [
+      ...splitWarnings(template.parameters, settings),
+      ...sharedKeyWarnings(rendered.text),
+      ...drbdWarnings(rendered.text),
+    ],
     earlier: () => renderEarlier(template, set, values, valuesFile),
   };
 }

@@ -328,7 +328,8 @@ export const attachScript = shellScript("features/volumes/scripts/attach.sh", {
 /**
  * What the cluster tells the unit that attaches a volume to `machine`. FLOTILLA_RELEASED: the owners from which it may take
  * the volume, by id and by address, because a driver may use either. FLOTILLA_COPY: the last known state of this machine's
- * copy of a replicated volume, if it is not whole: the copy itself cannot know what it missed.
+ * copy of a replicated volume, if it is not whole: the copy itself cannot know what it missed. Otherwise FLOTILLA_STALE:
+ * the other copies that are not whole.
  */
 export function volumeEnvironment(view: View, name: string, machine: string): string[] {
   const volume = volumeOfUnit(name);
@@ -339,9 +340,11 @@ export function volumeEnvironment(view: View, name: string, machine: string): st
   const addresses = released.flatMap((owner) => machines.get(owner)?.address ?? []);
   const copies = view.state.copies.get(mountOfVolume(view, volume) ?? "")?.copies ?? [];
   const copy = copies.find(({ name }) => machineNamed(view.state, name) === machine)?.state;
+  const stale = copies.filter(({ state }) => state !== "whole").map(({ name }) => name);
   return [
     `FLOTILLA_RELEASED=${[...released, ...addresses].join(" ")}`,
     ...(copy === undefined || copy === "whole" ? [] : [`FLOTILLA_COPY=${copy}`]),
+    ...(copy === "whole" && stale.length > 0 ? [`FLOTILLA_STALE=${stale.join(" ")}`] : []),
   ];
 }
 

@@ -57,6 +57,8 @@ case $program-$verb in
   drbdadm-adjust) keep Secondary "$disk" ;;
   drbdadm-primary)
     [ "$link $its_role" != "Connected Primary" ] || refuse -1 "Multiple primaries not allowed by config"
+    # Once fence-peer has succeeded, DRBD takes a Consistent disk to be up to date.
+    [ "$disk" != Consistent ] || disk=UpToDate
     [ "$disk" = UpToDate ] || refuse -2 "Need access to UpToDate data"
     # As fence-peer of templates/drbd.service.njk has it.
     [ "$link" = Connected ] || [ ! -e "$DRBD_NOTES/.db.held" ] || refuse -7 "Refusing to be Primary while peer is not outdated"

@@ -57,9 +57,9 @@ function drbd(machine: keyof typeof at, verb: string, more: Readonly<Record<stri
 }
 
 /** Resolves once the machine is primary without its peer, and waits. */
-async function attachAlone(machine: keyof typeof at) {
+async function attachAlone(machine: keyof typeof at, more: Readonly<Record<string, string>> = {}) {
   const attaching = spawn("bash", [join(directory, "driver"), "attach", "db"], {
-    env: environmentOf(machine),
+    env: { ...environmentOf(machine), ...more },
   });
   const ended = once(attaching, "exit");
   while (!readFileSync(join(directory, machine), "utf8").startsWith("Primary")) await setTimeout(20);
@@ -135,6 +135,25 @@ test("old data are refused, by DRBD or by what the cluster knows of this copy", 
   );
   put("link", "Connected");
   assert.equal(drbd("m2", "attach", { FLOTILLA_COPY: "away" }), fine("/dev/drbd0"));
+});
+
+test("a Consistent replica without its peer needs the operator's consent", () => {
+  put("m2", "Secondary Consistent");
+  put("link", "Connecting");
+  const { status, problem } = drbd("m2", "attach", { DRBD_AGREE_S: "1" });
+  assert.not.match(calls(), "drbdadm primary");
+  assert.is(status, 1);
+  assert.match(problem, /may lack acknowledged writes.*'drbdadm primary db'/);
+  put("m2", "Primary UpToDate");
+  assert.equal(drbd("m2", "attach"), fine("/dev/drbd0"));
+});
+
+test("a Consistent replica is promoted if the cluster knows it as the only good one", async () => {
+  put("m2", "Secondary Consistent");
+  put("link", "Connecting");
+  const { ended } = await attachAlone("m2", { FLOTILLA_STALE: at.m1 });
+  drbd("m2", "copies", { FLOTILLA_STALE: at.m1 });
+  assert.equal(await ended, [0, null]);
 });
 
 test("a primary that lost its peer writes alone once the cluster knows the other copy to be old, and not before", () => {

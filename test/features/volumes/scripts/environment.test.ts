@@ -41,7 +41,7 @@ test("a machine is told that its copy was not whole when it was last known", () 
   };
   tell("away");
   assert.equal(cluster.environment("m2").slice(1), ["FLOTILLA_COPY=away"]);
-  assert.equal(cluster.environment("m1").slice(1), []);
+  assert.equal(cluster.environment("m1").slice(1), [`FLOTILLA_STALE=${address}`]);
   tell("whole");
   assert.equal(cluster.environment("m2").slice(1), []);
 });

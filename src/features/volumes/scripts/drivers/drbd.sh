@@ -60,13 +60,16 @@ ready() {                                  # it is configured; one that just was
 is_apart() { grep -q ' StandAlone ' <<<"$peers"; }
 unseen() { awk '$4 != "Connected" { print $1; exit }' <<<"$peers"; }
 primary_peer() { awk '$2 == "Primary" { print $1; exit }' <<<"$peers"; }
-go_on() {                                  # alone, once no other machine gets the volume without what is written here
+are_unseen_stale() {                       # the cluster has recorded every unreachable replica as outdated
   local at link
-  [ -e "$alone" ] || [ "$role $disk $waits" = "Primary UpToDate suspended:fencing" ] || return
-  [[ " $FLOTILLA_STALE " != *" $(name_of "$(uname -n)") "* ]] || return
   while read -r at _ _ link _; do
     [ "$link" = Connected ] || [[ " $FLOTILLA_STALE " == *" $at "* ]] || return
   done <<<"$peers"
+}
+go_on() {                                  # alone, once no other machine gets the volume without what is written here
+  [ -e "$alone" ] || [ "$role $disk $waits" = "Primary UpToDate suspended:fencing" ] || return
+  [[ " $FLOTILLA_STALE " != *" $(name_of "$(uname -n)") "* ]] || return
+  are_unseen_stale || return
   rm -f "$alone"
   [ "$waits" != suspended:fencing ] || drbd drbdadm resume-io "$volume" || echo "cannot resume I/O: ${said##*$'\n'}" >&2
 }
@@ -111,6 +114,9 @@ case $verb in
       # What it missed while the others wrote it cannot know, but the cluster does.
       [ "${FLOTILLA_COPY:-whole}" = whole ] || grep -q ' UpToDate Connected ' <<<"$peers" ||
         { echo "the replica on this machine is outdated (last known state: $FLOTILLA_COPY), and no up-to-date peer is connected" >&2; exit 1; }
+      # A disk error does not suspend the peer's writes, so a disk that was attached again may lack some that the cluster has not heard of.
+      [ "$disk" != Consistent ] || are_unseen_stale ||
+        { echo "the replica on this machine may lack acknowledged writes, and peer $(unseen) is unreachable: bring the peer back, or run 'drbdadm primary $volume' on this machine to accept the loss" >&2; exit 1; }
       # DRBD lets nobody be primary whose fence-peer has failed.
       if [ "$(unseen)" ]; then : >"$alone"; else : >"$held"; fi
       drbd drbdadm primary "$volume" ||
