@@ -24,8 +24,10 @@ const withoutBootstrap: Plugin = {
     bundle.onLoad({ filter: /commands\/bootstrap\.ts$/ }, () => ({
       contents: "export function define() {}",
     }));
-    bundle.onResolve({ filter: /^\.\/(controller|requests|routes)(\/hooks)?\.ts$/ }, ({ importer }) =>
-      importer.endsWith("/feature.ts") ? { path: "hooks", namespace: "empty" } : undefined,
+    bundle.onResolve(
+      { filter: /^\.\/(controller|requests|(fleet\/)?routes)(\/hooks)?\.ts$/ },
+      ({ importer }) =>
+        importer.endsWith("/feature.ts") ? { path: "hooks", namespace: "empty" } : undefined,
     );
     bundle.onLoad({ filter: /^/, namespace: "empty" }, () => ({ contents: "export const hooks = {};" }));
   },
