@@ -122,6 +122,8 @@ export function formatClusterFile({ name, identity, jump, machines, pool, packag
     "",
     "# Bootstrap installs these packages on every machine, and leaves their services disabled.",
     ...setting("packages", packages),
+    "# For a failover that loses no write (DataStandby=sync, or x-flotilla: { standby: sync } in a Compose file), add:",
+    '# "drbd-utils", "xfsprogs", "wireguard-tools"',
     "",
     "# A btrfs pool on every machine gives new services atomic snapshots, and a failover that copies no data.",
     "# Databases commit more slowly in it. It can grow later, but not shrink. See docs/guides/local-disks.md.",

@@ -223,12 +223,15 @@ function convertGroup(
     extension.get("failover_delay").refuse("must be at most 1h");
   if (delayMs !== undefined) unit.add("X-Flotilla", "FailoverDelay", `${Math.ceil(delayMs / 1_000)}s`);
   if (!hasData) {
-    for (const key of ["backup", "backup_interval", "interval", "max_data_loss"])
+    for (const key of ["backup", "backup_interval", "standby", "interval", "max_data_loss"])
       if (extension.get(key).isSet) extension.get(key).warn("is ignored, because the project has no volumes");
     return unit.finish(`${project.name}.service`);
   }
   unit.add("X-Flotilla", "Data", directory);
-  unit.add("X-Flotilla", "DataStandby", "yes");
+  const standby = extension
+    .get("standby")
+    .text([/^(true|yes|sync( \S+)?)$/, "true, sync, or sync and a size, such as sync 20G"]);
+  unit.add("X-Flotilla", "DataStandby", standby?.startsWith("sync") ? standby : "yes");
   unit.add("X-Flotilla", "DataInterval", timeOf(project, "interval"));
   const isUnlimited = extension.get("max_data_loss").text() === "infinity";
   unit.add("X-Flotilla", "MaxDataLoss", isUnlimited ? "infinity" : timeOf(project, "max_data_loss"));

@@ -12,6 +12,7 @@ const keys = new Map(
     DataBackup: "x-flotilla.backup",
     DataBackupInterval: "x-flotilla.backup_interval",
     DataInterval: "x-flotilla.interval",
+    DataStandby: "x-flotilla.standby",
     FailoverDelay: "x-flotilla.failover_delay",
     HealthCheck: "healthcheck",
     HealthStartPeriod: "healthcheck.start_period",

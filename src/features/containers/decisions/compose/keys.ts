@@ -23,7 +23,7 @@ export const keys = {
   include: { supported: words("path project_directory env_file") },
   "x-flotilla": {
     supported: words(
-      "backup backup_interval interval max_data_loss metadata machine address address_hook failover_delay paths",
+      "backup backup_interval standby interval max_data_loss metadata machine address address_hook failover_delay paths",
     ),
   },
   service: {

@@ -104,6 +104,18 @@ test("included and extended files have their own directories and variables", () 
   assert.is(builds[0]?.context, "db");
 });
 
+test("x-flotilla.standby selects a synchronous volume", () => {
+  const project = (standby: string): string =>
+    `${web("volumes: [./data:/d]")}x-flotilla: { standby: ${standby} }`;
+  for (const value of ["sync", "sync 20G", "true"])
+    assert.match(
+      accept(project(value)).text("shop.service"),
+      `DataStandby=${value.replace("true", "yes")}\n`,
+    );
+  assert.match(convert({ "compose.yaml": project("false") }).reports.join(), "such as sync 20G");
+  assert.match(accept(`${web()}x-flotilla: { standby: sync }`).warnings, "has no volumes");
+});
+
 test("cycles, deep nesting and open quotes are refused by name", () => {
   for (const [file, message] of [
     [`include: [compose.yaml, compose.yaml]\n${web()}`, "forms a cycle"],
