@@ -75,6 +75,10 @@ chaos *ARGS: build
 soak *ARGS: build
     @node --import tsx test/tools/soak/main.ts {{ARGS}}
 
+# Inject random faults into a synchronous volume, and look for lost writes
+sync-faults *ARGS: build
+    @node --import tsx test/tools/sync-faults/main.ts {{ARGS}}
+
 # Replay fleet's transcripts on a cluster
 conformance *ARGS: build
     @node --import tsx test/tools/conformance/main.ts {{ARGS}}

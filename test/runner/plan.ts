@@ -130,6 +130,11 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
         onMachines("test/tools/story/main.ts drbd"),
         onMachines("test/tools/story/main.ts 007"),
         onMachines("test/tools/story/main.ts 008"),
+        onMachines("test/tools/story/main.ts 009"),
+        ...["1 --to 20", "21 --to 40", "41"].map((steps) =>
+          onMachines(`test/tools/sync-faults/main.ts --from ${steps}`),
+        ),
+        onMachines("test/tools/bench/main.ts dataset-sync --runs 1"),
         withProfile("hardened", onMachines("test/tools/demo/demo.ts")),
         withProfile("hardened", fileJob("test/e2e/docs/tutorial.test.ts")),
         withProfile("hardened", onMachines("test/tools/story/main.ts 007")),

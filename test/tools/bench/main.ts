@@ -28,14 +28,20 @@ import { scale } from "./scale.ts";
 import { openSite } from "./site.ts";
 import { start } from "./start.ts";
 import { start100, start1000 } from "./start-many.ts";
+import { syncVolume } from "./sync-volume.ts";
 import { takeover, takeovers } from "./takeover.ts";
+
+const inTurn = (first: Bench, second: Bench): Bench => ({
+  ...first,
+  measure: (bed) => first.measure(bed).then(() => second.measure(bed)),
+});
 
 /** In the order in which they run: memory is measured when the cluster has been through all the rest. */
 const benches: Readonly<Record<string, Bench>> = {
   raft,
   machine,
   copies,
-  dataset: dataset(1, 10),
+  dataset: inTurn(dataset(1, 10), syncVolume),
   pause,
   postgresql,
   scale,
@@ -65,6 +71,7 @@ const parts: Readonly<Record<string, Bench>> = {
   ...pressures,
   ...copiesParts,
   "dataset-1": dataset(1),
+  "dataset-sync": syncVolume,
   "postgresql-alone": postgresqlAlone,
 };
 

@@ -24,7 +24,8 @@ export const umlPackages = ["kmod"] as const;
 
 const KERNEL_MODULES = "/usr/lib/uml/modules";
 const MEMORY = "512M";
-const DATA_DISK_BYTES = 256 * 2 ** 20;
+/** XFS needs 300 MB. */
+const DATA_DISK_BYTES = 320 * 2 ** 20;
 const EXEC_LIMIT_MS = 60_000;
 
 const supervise = new URL("./supervise-uml.sh", import.meta.url).pathname;

@@ -26,6 +26,7 @@ const longStories: typeof stories = {
   drbd: () => import("./drbd.ts"),
   "007": () => import("./007.ts"),
   "008": () => import("./008.ts"),
+  "009": () => import("./009.ts"),
 };
 
 const names = Object.keys(stories);

@@ -1,0 +1,115 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { SYNC_LIMIT_MS, type SyncCluster } from "../../e2e/fixtures/sync-cluster.ts";
+import { untilWriting, WRITER } from "../../e2e/fixtures/sync-writer.ts";
+import type { Choice } from "../chaos/fault.ts";
+import { vanishTogether } from "../rig/machine.ts";
+import type { Machine } from "../rig/rig.ts";
+import { until } from "../story/telling.ts";
+
+/** The machines by their roles when a fault begins. */
+export interface Scene extends Readonly<Record<Role, Machine>> {
+  readonly site: SyncCluster;
+  readonly choice: Choice;
+  say(line: string): void;
+  /** Registers work that follows the return of all machines. */
+  afterwards(work: () => Promise<unknown>): void;
+}
+
+type Role = "primary" | "secondary" | "spare" | "leader";
+
+const anyCopy = ({ choice }: Scene): Role => choice.among(["primary", "secondary"]);
+const pause = ({ choice }: Scene, mostMs: number): Promise<void> => sleep(choice.between(0, mostMs));
+
+async function lose(scene: Scene, role: Role, isPowerCut = scene.choice.isTrue(0.4)): Promise<void> {
+  scene.say(`the ${role}, ${scene[role].name}, ${isPowerCut ? "loses its power" : "is cut off"}`);
+  if (isPowerCut) await scene[role].vanish();
+  else scene[role].partition();
+}
+
+/** The service has to continue without the machine, unless that returns at a random moment of the failover. */
+async function loseOne(scene: Scene, role: Role, isPowerCut: boolean): Promise<void> {
+  await lose(scene, role, isPowerCut);
+  await (scene.choice.isTrue(0.6) ? untilWriting(scene.site) : pause(scene, 12_000));
+}
+
+const untilDrbd = (machine: Machine, state: RegExp): Promise<void> =>
+  until(
+    `DRBD on ${machine.name} shows ${state}`,
+    async () => state.test(await machine.exec("sh", "-c", "[ ! -e /proc/drbd ] || cat /proc/drbd")),
+    SYNC_LIMIT_MS,
+  );
+
+/** ext4 rejects writes to an immutable file although it is open, and the loop device turns that into I/O errors. */
+async function failDisk(scene: Scene, role: Role): Promise<void> {
+  const files = scene.choice.among(["data.img", "*.img"]);
+  const chattr = (flag: string): Promise<string> =>
+    scene[role].exec("find", "/var/lib/flotilla-copies", "-name", files, "-exec", "chattr", flag, "{}", "+");
+  scene.say(`writes to ${files} fail on the ${role}, ${scene[role].name}`);
+  await chattr("+i");
+  scene.afterwards(() => chattr("-i"));
+}
+
+async function fillDisk(scene: Scene, role: Role): Promise<void> {
+  scene.say(`the disk of the ${role}, ${scene[role].name}, is full`);
+  await scene[role].exec(
+    "sh",
+    "-c",
+    "fallocate -l 1T /filler; cat /dev/zero 2>&1 >/filler2 | grep 'No space'",
+  );
+  scene.afterwards(() => scene[role].exec("sh", "-ec", "rm -f /filler /filler2; sync -f /"));
+}
+
+/** A fault that leaves a good copy waits for new writes. The walk then brings all machines back. */
+export const faults: Readonly<Record<string, (scene: Scene) => Promise<unknown>>> = {
+  "primary-power": (scene) => loseOne(scene, "primary", true),
+  "primary-partition": (scene) => loseOne(scene, "primary", false),
+  secondary: (scene) => loseOne(scene, "secondary", scene.choice.isTrue(0.5)),
+  both: async (scene) => {
+    await vanishTogether([scene.primary, scene.secondary]);
+    const first = anyCopy(scene);
+    scene.say(`both copies lose their power, and the ${first} returns first`);
+    scene[first].switchOn();
+    await pause(scene, 15_000);
+  },
+  "stale-copy": async (scene) => {
+    await lose(scene, "secondary", false);
+    await untilWriting(scene.site);
+    await lose(scene, "primary");
+    scene.secondary.heal();
+    // Long enough for the lease to end, when only the stale copy could take over.
+    await sleep(15_000);
+  },
+  rebuild: async (scene) => {
+    const moving = scene.site.cluster.ctl(["move", WRITER, scene.spare.name]);
+    // The fault may make the move fail.
+    scene.afterwards(async () => scene.say(`the move exited with ${(await moving).code}`));
+    await untilDrbd(scene.spare, /SyncTarget/);
+    await lose(scene, scene.choice.among(["primary", "primary", "spare", "leader"]));
+    await pause(scene, 15_000);
+  },
+  disk: async (scene) => {
+    const role = anyCopy(scene);
+    await failDisk(scene, role);
+    const isElsewhere = async (): Promise<boolean> => (await untilWriting(scene.site)) !== scene[role];
+    await until("the machine with the good disk writes", isElsewhere, SYNC_LIMIT_MS);
+  },
+  "disk-then-peer": async (scene) => {
+    const role = anyCopy(scene);
+    await failDisk(scene, role);
+    await pause(scene, 3_000);
+    await lose(scene, role === "primary" ? "secondary" : "primary", true);
+  },
+  "full-disk": async (scene) => {
+    await fillDisk(scene, anyCopy(scene));
+    await untilWriting(scene.site);
+    await lose(scene, anyCopy(scene), false);
+    await untilWriting(scene.site);
+  },
+  leader: async (scene) => {
+    const role = anyCopy(scene);
+    await lose(scene, role, false);
+    await pause(scene, role === "primary" ? 12_000 : 3_000);
+    await lose(scene, "leader");
+    await untilWriting(scene.site);
+  },
+};
