@@ -10,7 +10,12 @@ export interface Traffic {
   /** The machine's own address, or its host name. */
   readonly destination: string;
   readonly port: number;
+  /** The start of a range that ends with `port`. */
+  readonly firstPort?: number;
 }
+
+export const portsOf = ({ firstPort, port }: Traffic): string =>
+  firstPort ? `${firstPort}-${port}` : `${port}`;
 
 export function parseFirewall(output: string) {
   const lines = output.split("\n").map((line) => line.trim().split(/ +/));
@@ -27,6 +32,8 @@ export function parseFirewall(output: string) {
     /** Each is `FAMILY TABLE CHAIN`. */
     nftChains: all("nft-chain").map((words) => words.join(" ")),
     ufwRules: all("ufw-rule"),
+    /** A rule names the interfaces of synchronous volumes. */
+    hasTunnelRule: all("tunnel-rule").length > 0,
     /** `normal` or `strict`; undefined: it does not watch sshd. */
     fail2ban: all("fail2ban")[0]?.[0],
     fail2banIgnores: all("fail2ban-ignores").flat(),
@@ -84,21 +91,31 @@ export function commandsToAllow(firewall: Firewall, traffic: readonly Traffic[])
   const commands = traffic.flatMap((one) => {
     const isSame = ({ source, protocol, destination }: Traffic) =>
       source === one.source && protocol === one.protocol && destination === one.destination;
-    return rulesFor(firewall, one, [...new Set(traffic.filter(isSame).map(({ port }) => port))]);
+    return rulesFor(firewall, one, [...new Set(traffic.filter(isSame).map(portsOf))]);
   });
   return [...new Set(commands)];
+}
+
+/** The commands that admit all traffic on the interfaces whose names begin with `prefix`. */
+export function commandsToTrust({ kind, nftChains }: Firewall, prefix: string): string[] {
+  if (kind === "ufw") return [`ufw prepend allow in on ${prefix}+`];
+  const rule = `firewall-cmd --zone=trusted --add-interface=${prefix}+`;
+  if (kind === "firewalld") return [rule, `${rule} --permanent`];
+  return nftChains.map((chain) => `nft 'insert rule ${chain} iifname "${prefix}*" accept'`);
 }
 
 function rulesFor(
   { kind, interfaces, zones, nftChains }: Firewall,
   { protocol, source, destination }: Traffic,
-  ports: readonly number[],
+  ports: readonly string[],
 ): string[] {
   const isV6 = isIPv6(source);
   switch (kind) {
     case "ufw":
       // Before the other rules, because the first one that matches decides.
-      return [`ufw prepend allow proto ${protocol} from ${source} to any port ${ports.join(",")}`];
+      return [
+        `ufw prepend allow proto ${protocol} from ${source} to any port ${ports.join(",").replaceAll("-", ":")}`,
+      ];
     case "firewalld": {
       const zone = zones.get(interfaces.get(destination) ?? "");
       const rules = ports.map(

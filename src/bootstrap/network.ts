@@ -19,6 +19,7 @@ import {
   type Firewall,
   isRateLimited,
   parseFirewall,
+  portsOf,
   type Traffic,
 } from "./firewall.ts";
 import { forEachMachine, type Run } from "./run.ts";
@@ -109,7 +110,7 @@ export interface Path {
   /** Undefined: the operator. */
   readonly from: ListedMachine | undefined;
   readonly to: ListedMachine;
-  readonly service: "SSH" | "Raft" | "API" | "DNS";
+  readonly service: "SSH" | "Raft" | "API" | "DNS" | "DataStandby=sync";
   readonly protocol: Traffic["protocol"];
   readonly host: string;
   readonly port: number;
@@ -201,7 +202,7 @@ const groupBy = (paths: readonly Blocked[], keyOf: (path: Blocked) => string): [
 
 /** Describes the connections to one machine that do not work, with the rules that admit them. */
 export function judgeBlocked(blocked: readonly Blocked[], firewall: Firewall): MachineProblem {
-  const portOf = ({ protocol, port }: Blocked): string => `${protocol.toUpperCase()} port ${port}`;
+  const portOf = (path: Blocked): string => `${path.protocol.toUpperCase()} port ${portsOf(path)}`;
   const failures = groupBy(blocked, (path) => `${portOf(path)} ${path.error.toLowerCase()}`).map(
     ([first, same]) =>
       `${portOf(first)} (${first.service}) from ${sourcesOf(same)}: ${first.error.toLowerCase()}`,
@@ -240,7 +241,7 @@ export interface Attempt {
   readonly destination?: string | undefined;
 }
 
-const readFirewall = async (connection: Connection): Promise<Firewall> =>
+export const readFirewall = async (connection: Connection): Promise<Firewall> =>
   parseFirewall(await runStep(connection, shellScript("bootstrap/scripts/firewall.sh")));
 
 export interface Listeners {
@@ -251,7 +252,7 @@ export interface Listeners {
 }
 
 /** Listens on the machine at each `[HOST:]PORT`. The listeners also end with the connection. */
-async function listenOn(connection: Connection, addresses: readonly string[]): Promise<Listeners> {
+export async function listenOn(connection: Connection, addresses: readonly string[]): Promise<Listeners> {
   const { user, clock, life, at } = connection;
   const script = shellScript("bootstrap/scripts/listen.sh");
   const channel = await openCommand(connection, asRoot(user, ["bash", "-c", script, "bash", ...addresses]));
@@ -277,7 +278,10 @@ async function listenOn(connection: Connection, addresses: readonly string[]): P
 }
 
 /** Tries the paths that begin on the machine. */
-async function connectFrom(connection: Connection, paths: readonly Path[]): Promise<[Path, Attempt][]> {
+export async function connectFrom(
+  connection: Connection,
+  paths: readonly Path[],
+): Promise<[Path, Attempt][]> {
   const keyOf = ({ protocol, host, port }: Path): string => `${protocol}/${host}/${port}`;
   const { stdout, stderr } = await runScript(connection, {
     shell: "bash",
@@ -403,7 +407,7 @@ export async function checkConnections(run: Run, sites: readonly Site[]): Promis
 }
 
 /** A test that cannot run is no reason to refuse a machine. */
-const orWarn = <T>(
+export const orWarn = <T>(
   run: Run,
   { machine }: Pick<Site, "machine">,
   what: string,

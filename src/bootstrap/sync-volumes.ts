@@ -1,14 +1,41 @@
+import { runAsRoot } from "../core/machine/ssh/exec.ts";
+import { formatSize } from "../core/unit/values.ts";
+import { engineFile, parseSurvey } from "../features/sync-volumes/scripts.ts";
+import { commandsToTrust, type Firewall } from "./firewall.ts";
 import { configuration } from "./member-files.ts";
+import {
+  type Blocked,
+  connectFrom,
+  judgeBlocked,
+  listenOn,
+  orWarn,
+  type Path,
+  readFirewall,
+} from "./network.ts";
 import { forEachMachine, type Run, withoutFailed } from "./run.ts";
 import { runStep } from "./run-steps.ts";
 import type { Site } from "./survey.ts";
+import type { MachineProblem } from "./verdict.ts";
 
-// Prepares the machines for synchronous volumes.
+// Prepares the machines for synchronous volumes. Only those with drbd-utils are checked, and every finding is a warning, because
+// that package has other uses.
 
 const privateNetworkFile = `${configuration}/private-network`;
+/** Volumes take their ports from the start of the range, so the test uses its end. */
+const ports = { firstPort: 17_800, port: 17_999 };
+const TUNNEL_PREFIX = "flsync";
+const DEFAULT_BYTES = 2 * 2 ** 30;
 
 export async function prepareSyncVolumes(run: Run, sites: readonly Site[]): Promise<void> {
-  await forEachMachine(run, withoutFailed(run, sites), (site) => declareNetwork(run, site));
+  const able = withoutFailed(run, sites);
+  await forEachMachine(run, able, (site) => declareNetwork(run, site));
+  const found = await forEachMachine(run, able, (site) =>
+    orWarn(run, site, "cannot check what DataStandby=sync needs", checkMachine(run, site)),
+  );
+  await checkPorts(
+    run,
+    found.filter((site) => site !== undefined),
+  );
 }
 
 async function declareNetwork(
@@ -25,4 +52,96 @@ async function declareNetwork(
     machine.name,
     `${isPrivate ? "do not encrypt" : "encrypt"} the traffic of synchronous volumes`,
   );
+}
+
+export const runEngine = ({ connection }: Site, ...words: string[]): Promise<string> =>
+  runStep(connection, 'exec "$@"', ["bash", "-c", engineFile().text, engineFile().path, ...words]);
+
+type Candidate = Site & { readonly firewall: Firewall };
+
+async function checkMachine(run: Run, site: Site): Promise<Candidate | undefined> {
+  const { machine, connection } = site;
+  const lookup = await runAsRoot(connection, [
+    "sh",
+    "-c",
+    "PATH=$PATH:/usr/sbin:/sbin; command -v drbdsetup",
+  ]);
+  if (lookup.exitCode !== 0 && ![...run.file.packages, ...machine.packages].includes("drbd-utils"))
+    return undefined;
+  const isPrivate = run.file.private_network === true;
+  const firewall = await readFirewall(connection);
+  // A dry run would report what its own changes are going to correct.
+  const isPending = run.isDry && run.report.changes.some(({ about }) => about === machine.name);
+  const lacking = isPending ? [] : judgeSurvey(await runEngine(site, "survey"));
+  for (const problem of [...lacking, ...(isPrivate ? [] : judgeTunnels(firewall))])
+    run.report.warn(machine.name, problem);
+  return { ...site, firewall };
+}
+
+export function judgeSurvey(output: string): MachineProblem[] {
+  const { missing, freeBytes, copies } = parseSurvey("", output);
+  const space = {
+    message: `/var/lib has ${formatSize(freeBytes)} free, but a synchronous volume takes ${formatSize(DEFAULT_BYTES)} by default`,
+    hint: "free some space, or mount another disk at /var/lib/flotilla-copies",
+  };
+  return [
+    ...missing.map((what) => ({ message: `DataStandby=sync needs ${what}` })),
+    ...(output.match(/(?<=^warning ).*/gm) ?? []).map((message) => ({ message })),
+    ...(copies.length === 0 && freeBytes < DEFAULT_BYTES ? [space] : []),
+  ];
+}
+
+/** No tunnel exists before the first volume, so this relies on the firewall's rules instead of a test. */
+function judgeTunnels(firewall: Firewall): MachineProblem[] {
+  if (firewall.kind === undefined || firewall.hasTunnelRule) return [];
+  const persist = firewall.kind === "nftables" ? ", and add the same rules to nftables.conf" : "";
+  return [
+    {
+      message: `${firewall.kind} has no rule for the WireGuard interfaces of DataStandby=sync`,
+      hint: `run as root on this machine${persist}:`,
+      commands: commandsToTrust(firewall, TUNNEL_PREFIX),
+    },
+  ];
+}
+
+async function checkPorts(run: Run, sites: readonly Candidate[]): Promise<void> {
+  if (sites.length < 2) return;
+  run.progress("testing the ports of synchronous volumes");
+  const protocol = run.file.private_network ? "tcp" : "udp";
+  const untested = "the ports of synchronous volumes were not tested";
+  const listeners = await forEachMachine(run, protocol === "tcp" ? sites : [], async (site) => ({
+    ...site,
+    listener: await orWarn(run, site, untested, listenOn(site.connection, [`${ports.port}`])),
+  }));
+  const attempts = await forEachMachine(run, sites, async (site) => {
+    const paths = sites
+      .filter((other) => other !== site)
+      .map(
+        ({ machine: to }): Path => ({
+          from: site.machine,
+          to,
+          service: "DataStandby=sync",
+          protocol,
+          host: to.address,
+          ...ports,
+        }),
+      );
+    return (await orWarn(run, site, untested, connectFrom(site.connection, paths))) ?? [];
+  });
+  await forEachMachine(
+    run,
+    listeners,
+    async (site) =>
+      site.listener && orWarn(run, site, "cannot end the test of its ports", site.listener.close()),
+  );
+  for (const { machine, firewall } of sites) {
+    const blocked = attempts
+      .flat()
+      .flatMap(([path, { error, source = path.from?.address ?? "" }]): Blocked[] =>
+        path.to === machine && error !== undefined
+          ? [{ ...path, error, source, destination: path.host }]
+          : [],
+      );
+    if (blocked.length > 0) run.report.warn(machine.name, judgeBlocked(blocked, firewall));
+  }
 }

@@ -15,6 +15,14 @@ import { isForeign } from "./plan.ts";
 import { forEachMachine, type Run, waitFor } from "./run.ts";
 import { runStep } from "./run-steps.ts";
 import { inspectMachines, type Site } from "./survey.ts";
+import {
+  copiesDirectory,
+  findImages,
+  type Image,
+  imagesOn,
+  reportImages,
+  stopPrimaries,
+} from "./uninstall-volumes.ts";
 
 /** `launched` units are enabled. A `primary` is also enabled, and runs without its standbys. */
 export type KeptUnit = `${"loaded" | "launched" | "primary"}:${string}`;
@@ -59,6 +67,8 @@ type Kept = Readonly<Record<string, readonly KeptUnit[]>>;
 
 /** In the state directory. A second run reads it, because by then no member is left to ask. */
 const keptFile = "kept-units.json";
+/** Likewise, because by then some machines have set their copies aside. */
+const imagesFile = "kept-images.json";
 /** Long enough for every service to stop in order after the members have gone. */
 const MAINTENANCE_MS = 3_600_000;
 
@@ -72,7 +82,7 @@ const script = (): string =>
       CONFIGURATION: configuration,
       DATA_DIRECTORY: dataDirectory,
     },
-    ...{ FLEET_SOCKET: fleetSocket, LOCAL_SOCKET },
+    ...{ FLEET_SOCKET: fleetSocket, LOCAL_SOCKET, COPIES_DIRECTORY: copiesDirectory },
   });
 
 /**
@@ -109,17 +119,36 @@ async function uninstallFrom(run: Run, sites: readonly Site[], isKeeping: boolea
   const kept = await planKept(run, client, isKeeping);
   for (const site of sites)
     report.changed(site.machine.name, describe(site, kept[site.facts.machineId] ?? []));
-  if (run.isDry) return false;
+  const readImages = async (): Promise<Image[]> => {
+    const saved = !client && state.read(imagesFile);
+    return saved ? JSON.parse(saved) : findImages(run, sites);
+  };
+  if (run.isDry) {
+    reportImages(run, sites, await readImages());
+    return false;
+  }
   if (!(await run.confirm(`Uninstall the cluster ${file.name}`)))
     throw new FlotillaError("not-confirmed", "nothing was changed", {
       hint: "confirm at the prompt, or use --yes",
     });
   state.write(keptFile, JSON.stringify(kept));
-  if (client) await suspendFailover(run, client);
+  if (client) {
+    state.write(imagesFile, "");
+    await suspendFailover(run, client);
+  }
   run.progress("stopping the members");
   if (!(await step("stop-member"))) return false;
-  if (Object.keys(kept).length > 0 && !(await step("stage", ({ facts }) => kept[facts.machineId] ?? [])))
-    return false;
+  const images = await readImages();
+  if (report.failures.length > 0) return false;
+  state.write(imagesFile, JSON.stringify(images));
+  reportImages(run, sites, images);
+  const stagedOn = (site: Site): string[] => [
+    ...imagesOn(site, images).flatMap(({ name, id, isCurrent }) => (isCurrent ? `image:${name}.${id}` : [])),
+    ...(kept[site.facts.machineId] ?? []),
+  ];
+  if (Object.keys(kept).length > 0 && !(await step("stage", stagedOn))) return false;
+  if (images.length > 0 && (await step("stop-units"))) await stopPrimaries(run, sites, images);
+  if (report.failures.length > 0) return false;
   run.progress("removing Flotilla");
   if (!(await step("remove"))) return false;
   await forEachMachine(run, sites, async ({ connection }) => {

@@ -20,6 +20,7 @@ else
     /[ \t](drop|reject)/ { drops = 1 }
     /^}/ && drops && chains != "" { printf "firewall nftables\n%s", chains }'
 fi
+if { nft -t list ruleset || :; iptables-save; } 2>/dev/null | grep -q flsync; then echo tunnel-rule; fi
 
 if systemctl -q is-active fail2ban.service 2>/dev/null && patterns=$(fail2ban-client get sshd failregex 2>/dev/null); then
   # The modes ddos and aggressive also count connections that never log in.

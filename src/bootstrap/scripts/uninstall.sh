@@ -7,6 +7,9 @@ umask 022
 verb=$1 cluster=$2
 shift 2
 units=@UNIT_DIRECTORY@ files=@FILES_DIRECTORY@ run=@RUN_DIRECTORY@ kept=@KEPT_DIRECTORY@ etc=/etc/systemd/system
+copies=@COPIES_DIRECTORY@ volumes=/var/lib/flotilla-sync
+images=$copies/uninstalled-${cluster:0:8}
+declare -A current_copies
 
 fail() {
   echo "$1" >&2
@@ -23,11 +26,20 @@ stop_member() { [ ! -e @UNIT_FILE@ ] || systemctl -q disable --now flotillad.ser
 
 is_staged() { [ "$(cat $kept/cluster 2>/dev/null)" = "$cluster" ]; }
 
+# keep_volume MOUNT_POINT mounts the current image of a synchronous volume without DRBD.
+keep_volume() {
+  local copy=${current_copies[${1##*/}]:-}
+  [ -n "$copy" ] || fail "this machine does not have the current data of ${1##*/}"
+  printf '%s\n' '[Mount]' "What=$images/$copy/data.img" "Where=$1" Type=xfs Options=loop,noatime,nosuid,nodev,nofail \
+    >"$kept/units/$(systemd-escape --path --suffix=mount "$1")"
+}
+
 # keep_mounts UNIT. The restore unit is not kept, so mount units take over the directories that it mounted (backup/layout.sh).
 keep_mounts() {
   local BACKUP_DIRECTORY='' BACKUP_MOUNTS='' path name
   [ -e "$units/flotilla-restore@$1" ] || return 0
   eval "local $(systemctl show -P Environment -- "flotilla-restore@$1") paths"
+  [[ $BACKUP_DIRECTORY != "$volumes"/* ]] || keep_volume "${BACKUP_DIRECTORY%/*}"
   IFS=: read -ra paths <<<"$BACKUP_MOUNTS"
   for path in "${paths[@]}"; do
     # A service that has not started since `data import` still has its data at the path itself, and a mount would hide them.
@@ -39,7 +51,7 @@ keep_mounts() {
   done
 }
 
-# stage MODE:UNIT... copies the units to a place that outlives a reboot, where they have no effect yet.
+# stage image:NAME.COPY... MODE:UNIT... copies the units to a place that outlives a reboot, where they have no effect yet.
 stage() {
   local entry mode unit own gate
   ! is_staged || return 0
@@ -47,6 +59,7 @@ stage() {
   mkdir -p $kept/units $kept/files $kept/enabled
   for entry; do
     mode=${entry%%:*} unit=${entry#*:}
+    [ "$mode" != image ] || { current_copies[${unit%.*}]=$unit && continue; }
     own=$units/$unit.d/zz-flotilla.conf
     [[ -e $own && -e $units/$unit ]] || { [[ $unit == *@.* ]] && continue; fail "$unit is no longer on this machine"; }
     gate=$(sed -n "s|^AssertPathExists=\($run/.*\)|\1|p" "$own")
@@ -87,6 +100,21 @@ stop_units() {
       inactive | failed) ;;
       *) fail "$unit did not stop" ;;
     esac
+  done
+}
+
+# Mounting an image changes it without DRBD's knowledge, so a later cluster must not take it for a copy.
+remove_volumes() {
+  local copy
+  if mountpoint -q $run-sync; then
+    [ ! -e $units/flotilla-sync.sh ] || bash $units/flotilla-sync.sh stop >&2
+    systemctl stop 'flotilla-sync*'
+    umount --lazy $run-sync
+  fi
+  for copy in "$copies"/*.*; do
+    mkdir -p "$images"
+    mv "$copy" "$images"
+    sync $copies "$images"
   done
 }
 
@@ -143,6 +171,7 @@ restore_resolver() {
 remove() {
   local path enabled=()
   stop_units
+  remove_volumes
   remove_units
   ! is_staged || install_kept
   remove_program
@@ -153,7 +182,7 @@ remove() {
   is_staged || systemctl stop 'flotilla-firewall*'
   systemctl reset-failed 'flotilla*'
   restore_resolver
-  rm -rf $run $run-{names,restore,verify} /run/systemd/logind.conf.d/zz-flotilla.conf
+  rm -rf $run $run-{names,restore,sync,verify} /run/systemd/logind.conf.d/zz-flotilla.conf
   for path in "$files"/*; do { is_staged && [ -e "$kept/files/${path##*/}" ]; } || rm -rf "$path"; done
   for path in @ARTIFACT_DIRECTORY@/*; do
     grep -rqsF "$path" $etc && continue
@@ -173,5 +202,6 @@ case $verb in
   check) check ;;
   stop-member) stop_member ;;
   stage) stage "$@" ;;
+  stop-units) stop_units ;;
   remove) remove ;;
 esac
