@@ -53,6 +53,8 @@ const SSHD = "UsePAM no\n";
 const MASKED = [
   ...["getty@tty1.service", "e2scrub_reap.service", "apt-daily.timer", "apt-daily-upgrade.timer"],
   ...["systemd-networkd.service", "systemd-networkd.socket", "systemd-logind.service"],
+  ...["configfs", "dm_mod", "drm", "efi_pstore", "fuse"].map((module) => `modprobe@${module}.service`),
+  ...["systemd-network-generator.service", "systemd-journal-flush.service", "dev-mqueue.mount"],
 ];
 
 // The rest of its disk is that of any machine. In a mount namespace of its own, so that nothing is left mounted.
