@@ -1,5 +1,5 @@
-import { mirrored } from "../features/sync-volumes/volume.ts";
 import { machine as enrolment } from "../core/cluster/state.ts";
+import { mirrored } from "../features/sync-volumes/volume.ts";
 
 const lease = { ttlMs: 5_000, marginMs: 1_000 };
 const unit = "db.service";

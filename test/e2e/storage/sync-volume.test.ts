@@ -64,15 +64,21 @@ step("a move to a third machine keeps unsynced writes, and deletes the replaced 
   await cluster.expect("move", WRITER, third.name);
   assert.is(await third.exec("cat", `${WRITER_DATA}/unsynced`), "kept\n");
   await expectNoLoss();
-  await until("the copy is deleted", async () => !(await former.exec("ls", "/var/lib/flotilla-copies")), LIMIT_MS);
+  await until(
+    "the copy is deleted",
+    async () => !(await former.exec("ls", "/var/lib/flotilla-copies")),
+    LIMIT_MS,
+  );
 });
 
 step("a filling volume grows", async () => {
   const home = await untilWriting(site);
   const before = (await cluster.unit(WRITER)).syncVolume;
-  const fill = (name, bytes) => home.exec("fallocate", "-l", String(Math.round(bytes)), `${WRITER_DATA}/${name}`);
+  const fill = (name, bytes) =>
+    home.exec("fallocate", "-l", String(Math.round(bytes)), `${WRITER_DATA}/${name}`);
   await fill("first", 0.75 * before.bytes - before.usedBytes);
-  const size = async () => Number((await home.exec("df", "-B1", "--output=size", WRITER_DATA)).split("\n")[1]);
+  const size = async () =>
+    Number((await home.exec("df", "-B1", "--output=size", WRITER_DATA)).split("\n")[1]);
   await until("the file system has grown", async () => (await size()) > before.bytes, LIMIT_MS);
   await home.exec("rm", `${WRITER_DATA}/first`);
 });
@@ -103,7 +109,8 @@ step("a stale copy is used only with consent, and the good one is kept", async (
   await home.boot();
   const { lost } = await audit(site);
   assert.ok(lost.length > 0 && lost.every(({ atMs }) => atMs >= staleMs && atMs < consentMs));
-  const isKept = ({ role, machine, path }) => role === "set-aside" && machine.address === home.address && path.endsWith(".img");
+  const isKept = ({ role, machine, path }) =>
+    role === "set-aside" && machine.address === home.address && path.endsWith(".img");
   await until("the copy is listed", async () => (await rows()).some(isKept), LIMIT_MS);
 });
 
@@ -115,7 +122,8 @@ step("the data move out, and the volume can be deleted", async () => {
   for (const worker of workers)
     await until("DRBD is down", async () => !/cs:/.test(await worker.exec("cat", "/proc/drbd")), LIMIT_MS);
   for (const { machine, path } of await rows())
-    if (path?.endsWith(".img")) await cluster.expect("data", "delete", WRITER, machine.address, path, "--yes");
+    if (path?.endsWith(".img"))
+      await cluster.expect("data", "delete", WRITER, machine.address, path, "--yes");
   for (const worker of workers) assert.is(await worker.exec("ls", "/var/lib/flotilla-copies"), "");
   await cluster.expect("move", WRITER);
   await expectNoLoss(consentMs);

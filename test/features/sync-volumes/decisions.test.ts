@@ -16,7 +16,8 @@ import { GIB, mirrored } from "./volume.ts";
 // The simulator's scenes sync, sync-rules and sync-repairs test the state machine.
 
 const name = "db.service";
-const service = (standby) => parseUnit(name, `[Service]\nExecStart=/bin/db\n[X-Flotilla]\nData=/srv/db\nDataStandby=${standby}\n`);
+const service = (standby) =>
+  parseUnit(name, `[Service]\nExecStart=/bin/db\n[X-Flotilla]\nData=/srv/db\nDataStandby=${standby}\n`);
 
 function situation(volume, standby = "sync") {
   const cluster = testCluster("a", "b", "c");
@@ -28,23 +29,35 @@ function situation(volume, standby = "sync") {
 }
 
 /** `records` has the stored record of each machine that answers, or null if it has no copy. */
-function observed({ records = { a: mirrored, b: mirrored, c: null }, free = {}, report = "", isPrivate = () => false }) {
+function observed({
+  records = { a: mirrored, b: mirrored, c: null },
+  free = {},
+  report = "",
+  isPrivate = () => false,
+}) {
   const healthy = `epoch 10\ndisk current\npeer_disk current\nmount yes\nbytes ${2 * GIB}`;
   const surveyOf = (machine) => {
     const record = records[machine];
     const copy = [record?.primary, record?.secondary].find((one) => one?.machine === machine);
     const copies = copy ? [{ ...copy, name, record, bytes: 2 * GIB, disk: "unverified" }] : [];
-    return record === undefined ? undefined : { missing: [], isPrivate: isPrivate(machine), freeBytes: (free[machine] ?? 100) * GIB, copies };
+    return record === undefined
+      ? undefined
+      : { missing: [], isPrivate: isPrivate(machine), freeBytes: (free[machine] ?? 100) * GIB, copies };
   };
   return { stalledMs: 0, surveyOf, reportOf: () => parseReport(`${report}\n${healthy}`) };
 }
 
-const decide = (seen, volume = mirrored, standby = "sync") => decideVolume(situation(volume, standby), name, volume, observed(seen));
+const decide = (seen, volume = mirrored, standby = "sync") =>
+  decideVolume(situation(volume, standby), name, volume, observed(seen));
 const filled = (share) => `used ${share * 2 * GIB}\navailable ${(1 - share) * 2 * GIB}`;
 
 test("a bad size is refused, and the option needs format 12", () => {
   for (const value of ["sync 10", "sync 0", "sync big", "sync 1G 2G", "sync -1G"])
-    assert.throws(() => service(value), ({ code }) => code === "flotilla-option-invalid", value);
+    assert.throws(
+      () => service(value),
+      ({ code }) => code === "flotilla-option-invalid",
+      value,
+    );
   assert.is(service("sync 1.5T").flotilla.data.volumeBytes, 1536 * GIB);
   assert.is(service("sync").flotilla.format, 12);
 });
@@ -58,7 +71,8 @@ test("a volume grows when it fills, when it is declared larger, and for a restor
 
 test("it does not grow without a measurement, or fill the disk of either machine", () => {
   assert.is(decide({}), undefined);
-  for (const machine of ["a", "b"]) assert.equal(decide({ report: filled(0.85), free: { [machine]: 1.2 } }), { isFull: true });
+  for (const machine of ["a", "b"])
+    assert.equal(decide({ report: filled(0.85), free: { [machine]: 1.2 } }), { isFull: true });
 });
 
 test("the link is encrypted unless both machines declare a private network", () => {
@@ -68,7 +82,13 @@ test("the link is encrypted unless both machines declare a private network", () 
   assert.equal(decide({ isPrivate: (machine) => machine === "a" }, plain), { isEncrypted: true });
 });
 
-const failedOver = { ...mirrored, epoch: 12, phase: "alone", primary: mirrored.secondary, secondary: mirrored.primary };
+const failedOver = {
+  ...mirrored,
+  epoch: 12,
+  phase: "alone",
+  primary: mirrored.secondary,
+  secondary: mirrored.primary,
+};
 
 test("a restored or new cluster takes the latest record from the machines, once all have answered", () => {
   const { state } = situation(mirrored).view;
@@ -83,7 +103,8 @@ test("a restored or new cluster takes the latest record from the machines, once 
 });
 
 test("the status shows the progress of a rebuild, or the port to open", () => {
-  const status = (report) => describeVolume(situation(failedOver).view, name, failedOver, observed({ report }));
+  const status = (report) =>
+    describeVolume(situation(failedOver).view, name, failedOver, observed({ report }));
   const { state, copies, progress } = status(`peer_disk partial\nunsynced ${GIB / 2}`);
   assert.equal([state, copies, progress], ["rebuilding", 1, 75]);
   assert.match(status("peer_disk unknown").problem, "UDP port 17800");

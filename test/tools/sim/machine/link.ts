@@ -1,4 +1,3 @@
-import { runEngine } from "../whole/mirrors.ts";
 import { isLeaseTarget, namesOf } from "../../../../src/core/lease/paths.ts";
 import type { MachineLink, Registration } from "../../../../src/core/machine/link.ts";
 import { openSession } from "../../../../src/core/machine/session.ts";
@@ -7,6 +6,7 @@ import type { JobResult } from "../../../../src/core/machine/systemd/systemd.ts"
 import type { UnitState } from "../../../../src/core/machine/systemd/unit-state.ts";
 import { parseResolver } from "../../../../src/features/dns/scripts.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
+import { runEngine } from "../whole/mirrors.ts";
 import type { World } from "../whole/world.ts";
 import { looksOver } from "./binding.ts";
 import { isProcess } from "./cell.ts";
@@ -108,7 +108,11 @@ export async function connectSimulated(
           },
         }),
       runVolumeEngine: (args, input) =>
-        connection.ask({ what: "read", by: "files", run: (boot, answer) => answer(runEngine(world.mirrors, at, boot, args, input)) }),
+        connection.ask({
+          what: "read",
+          by: "files",
+          run: (boot, answer) => answer(runEngine(world.mirrors, at, boot, args, input)),
+        }),
       askCopies: async () => ({ kind: "silent" }),
       findListeners: async () => [],
       tryPort: async () => undefined,

@@ -1,4 +1,3 @@
-import { syncVolumeMutants } from "./sync-volumes.ts";
 import { delayMutants } from "./delays.ts";
 import { leaseMutants } from "./lease.ts";
 import { memberMutants } from "./members.ts";
@@ -7,6 +6,7 @@ import { replicaSetMutants } from "./replica-sets.ts";
 import { rolloutMutants } from "./rollouts.ts";
 import { stateMutants } from "./state.ts";
 import { storageMutants } from "./storage.ts";
+import { syncVolumeMutants } from "./sync-volumes.ts";
 
 /** Every bug that can be planted, by name. */
 export const mutants: Readonly<Record<string, Mutant>> = {

@@ -7,11 +7,47 @@ const rule = (breaks: string, expect: RegExp, find: string, replace: string, fil
 
 /** Against the safety rules of synchronous volumes, in their order. */
 export const syncVolumeMutants: Readonly<Record<string, Mutant>> = {
-  "alone-unrecorded": rule("a primary writes alone only after the record", violations.oldData, 'mirrored: "paired"', 'mirrored: "alone"'),
-  "permission-kept": rule("the permission is revoked before the secondary counts", violations.oldData, '{ phase: "joining" }', '{ phase: "mirrored" }'),
-  "stale-copy-promoted": rule("only a mirrored volume fails over", violations.oldData, 'phase === "mirrored" && contents', "contents"),
-  "unverified-copy-alone": rule("only a current disk goes on alone", /a stale copy is recorded/, 'own.disk === "current" ? goAlone', 'own.disk !== "failed" ? goAlone'),
-  "report-outlives-epoch": rule("a report counts only in its epoch", violations.oldData, "report?.epoch === epoch ? report : undefined", "report && report.epoch >= epoch - 1 ? report : undefined"),
-  "swap-while-mounted": rule("a reachable primary unmounts before a swap", /discards unsynced writes/, "isSwapping && isReleased &&", "isSwapping &&"),
-  "late-decision": rule("only the first decision of an epoch takes effect", violations.oldData, "(before?.epoch ?? 0) !== expected.epoch || ", "", "features/sync-volumes/state.ts"),
+  "alone-unrecorded": rule(
+    "a primary writes alone only after the record",
+    violations.oldData,
+    'mirrored: "paired"',
+    'mirrored: "alone"',
+  ),
+  "permission-kept": rule(
+    "the permission is revoked before the secondary counts",
+    violations.oldData,
+    '{ phase: "joining" }',
+    '{ phase: "mirrored" }',
+  ),
+  "stale-copy-promoted": rule(
+    "only a mirrored volume fails over",
+    violations.oldData,
+    'phase === "mirrored" && contents',
+    "contents",
+  ),
+  "unverified-copy-alone": rule(
+    "only a current disk goes on alone",
+    /a stale copy is recorded/,
+    'own.disk === "current" ? goAlone',
+    'own.disk !== "failed" ? goAlone',
+  ),
+  "report-outlives-epoch": rule(
+    "a report counts only in its epoch",
+    violations.oldData,
+    "report?.epoch === epoch ? report : undefined",
+    "report && report.epoch >= epoch - 1 ? report : undefined",
+  ),
+  "swap-while-mounted": rule(
+    "a reachable primary unmounts before a swap",
+    /discards unsynced writes/,
+    "isSwapping && isReleased &&",
+    "isSwapping &&",
+  ),
+  "late-decision": rule(
+    "only the first decision of an epoch takes effect",
+    /a stale copy is recorded/,
+    "(before?.epoch ?? 0) !== expected.epoch || ",
+    "",
+    "features/sync-volumes/state.ts",
+  ),
 };

@@ -1,4 +1,3 @@
-import { isRedundant, MIRRORED } from "./mirrors.ts";
 import { enabledFeatures } from "../../../../src/core/feature.ts";
 import type { Leader } from "../../../../src/core/leader/leader.ts";
 import { closureOf } from "../../../../src/core/schedule/catalog.ts";
@@ -9,6 +8,7 @@ import { healthFailureOf } from "../../../../src/features/health/state.ts";
 import { volumeOfUnit } from "../../../../src/features/volumes/options.ts";
 import { keeping } from "./copies.ts";
 import { withSortedKeys } from "./history.ts";
+import { isRedundant, MIRRORED } from "./mirrors.ts";
 import type { Stage } from "./stage.ts";
 import { broken, workMax } from "./units.ts";
 
@@ -88,7 +88,8 @@ function convergenceOfFeatures(leader: Leader, world: Stage["world"]): string[] 
       `the replica set is not whole: ${JSON.stringify(leader.replicaSets.statusOf("db@1.service"))}`,
     );
   const volume = leader.syncVolumes.statusOf(MIRRORED);
-  if (volume && (volume.copies < 2 || !isRedundant(world.mirrors))) found.push(`the volume lacks a good copy: ${JSON.stringify(volume)}`);
+  if (volume && (volume.copies < 2 || !isRedundant(world.mirrors)))
+    found.push(`the volume lacks a good copy: ${JSON.stringify(volume)}`);
   // Nothing is sick any more.
   for (const unit of view.state.units.keys())
     if (healthFailureOf(view.state, unit) && copies.some((copy) => copy.unit === unit))

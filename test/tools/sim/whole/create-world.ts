@@ -1,8 +1,8 @@
-import { createMirrors } from "./mirrors.ts";
 import { createCuts } from "../cuts.ts";
 import { createSimulatedNetwork } from "../network.ts";
 import { createCopies } from "./copies.ts";
 import { createJudge } from "./judge.ts";
+import { createMirrors } from "./mirrors.ts";
 import { createReach } from "./reach.ts";
 import { createReplication } from "./replication.ts";
 import { createSharing } from "./sharing.ts";

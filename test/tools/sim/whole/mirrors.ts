@@ -57,7 +57,13 @@ export function createMirrors(world: Around) {
   return mirrors;
 }
 
-export function runEngine(mirrors: Mirrors, machine: string, boot: Boot, [verb, , argument]: readonly string[], input = ""): string {
+export function runEngine(
+  mirrors: Mirrors,
+  machine: string,
+  boot: Boot,
+  [verb, , argument]: readonly string[],
+  input = "",
+): string {
   const { images, devices, epochs } = mirrors;
   const own = [...images].filter((image) => image.machine === machine);
   const up = devices.get(machine);
@@ -76,17 +82,34 @@ export function runEngine(mirrors: Mirrors, machine: string, boot: Boot, [verb, 
   const epoch = Number(argument ?? order.epoch);
   if (epochs.size === 0) tick(mirrors);
   if (epoch < (epochs.get(machine) ?? 0)) return `epoch ${epochs.get(machine)}`;
-  if (epoch !== epochs.get(machine)) mirrors.world.trace(`${machine}: ${verb} ${order.role} ${order.mode} mount ${order.mount}`);
+  if (epoch !== epochs.get(machine))
+    mirrors.world.trace(`${machine}: ${verb} ${order.role} ${order.mode} mount ${order.mount}`);
   epochs.set(machine, epoch);
   if (up?.image.id !== order.copy) mirrors.off(machine);
   if (verb === "down") return "";
 
-  const blank = { machine, id: order.copy, record: "", writes: 0, history: [], isConsistent: false, isPeerOutdated: false };
+  const blank = {
+    machine,
+    id: order.copy,
+    record: "",
+    writes: 0,
+    history: [],
+    isConsistent: false,
+    isPeerOutdated: false,
+  };
   const mayCreate = order.mode === "create" || (order.role === "secondary" && order.mode === "alone");
   const image = own.find(({ id }) => id === order.copy) ?? (mayCreate ? blank : undefined);
   if (!image) return `epoch ${epoch}\ndisk missing\nmount no`;
   images.add(Object.assign(image, { record: order.record }));
-  const device: Device = devices.get(machine) ?? { image, boot, order, disk: "failed", mount: "no", unsynced: 0, dirty: 0 };
+  const device: Device = devices.get(machine) ?? {
+    image,
+    boot,
+    order,
+    disk: "failed",
+    mount: "no",
+    unsynced: 0,
+    dirty: 0,
+  };
   devices.set(machine, Object.assign(device, { order }));
   converge(mirrors, device);
   const { disk, mount, peer } = device;
@@ -115,13 +138,22 @@ function converge(mirrors: Mirrors, device: Device): void {
     device.disk = attachedAs(image);
   }
   if (mayWriteAlone(device)) {
-    const isForced = order.mode === "create" ? device.disk !== "failed" : order.mode === "force" && device.disk === "unverified";
+    const isForced =
+      order.mode === "create"
+        ? device.disk !== "failed"
+        : order.mode === "force" && device.disk === "unverified";
     if (isForced) complete(device);
-    if (device.disk === "current" && (device.peer?.mount !== "no" || device.peer.disk === "failed")) disconnect(device);
+    if (device.disk === "current" && (device.peer?.mount !== "no" || device.peer.disk === "failed"))
+      disconnect(device);
     outdatePeer(mirrors, device);
   }
   const isMirroring = device.peer?.disk === "current" && device.peer.mount === "no";
-  if (order.mount === "yes" && device.mount === "no" && device.disk === "current" && (isMirroring || mayWriteAlone(device)))
+  if (
+    order.mount === "yes" &&
+    device.mount === "no" &&
+    device.disk === "current" &&
+    (isMirroring || mayWriteAlone(device))
+  )
     device.mount = "yes";
 }
 
@@ -131,7 +163,8 @@ function complete(device: Device): void {
 }
 
 function outdatePeer(mirrors: Mirrors, device: Device): void {
-  if (device.peer || device.image.isPeerOutdated || device.disk !== "current" || !mayWriteAlone(device)) return;
+  if (device.peer || device.image.isPeerOutdated || device.disk !== "current" || !mayWriteAlone(device))
+    return;
   device.image.isPeerOutdated = true;
   device.image.history.push(++mirrors.generations);
 }
@@ -156,11 +189,14 @@ const isReachable = ({ cuts }: Around, { image: a }: Device, { image: b }: Devic
 function mayConnect({ peer, disk, order, mount, image }: Device): boolean {
   if (peer || disk === "failed") return false;
   if (order.mode === "create") return true;
-  return order.role === "primary" ? disk !== "partial" && (mount === "no" || image.isPeerOutdated) : mount === "no";
+  return order.role === "primary"
+    ? disk !== "partial" && (mount === "no" || image.isPeerOutdated)
+    : mount === "no";
 }
 
 function connect({ random }: Around, a: Device, b: Device): void {
-  const isAncestor = (old: Device, young: Device) => old.image.history.every((id, n) => young.image.history[n] === id);
+  const isAncestor = (old: Device, young: Device) =>
+    old.image.history.every((id, n) => young.image.history[n] === id);
   const pair = [a, b];
   const isBlank = pair.every(({ disk }) => disk === "partial");
   const isEqual = pair.every(({ disk }) => disk !== "partial") && isAncestor(a, b) && isAncestor(b, a);
@@ -198,7 +234,12 @@ function tick(mirrors: Mirrors): void {
     }
     outdatePeer(mirrors, device);
     for (const other of devices.values())
-      if (arePeers(device, other) && mayConnect(device) && mayConnect(other) && isReachable(world, device, other))
+      if (
+        arePeers(device, other) &&
+        mayConnect(device) &&
+        mayConnect(other) &&
+        isReachable(world, device, other)
+      )
         connect(world, device, other);
     if (device.mount !== "no") write(mirrors, device);
   }
@@ -216,8 +257,10 @@ function write(mirrors: Mirrors, device: Device): void {
   }
   if (device.mount !== "yes" || boot.systemd.state(MIRRORED).active !== "active") return;
   const lost = mirrors.acknowledged - disks[0]!.writes;
-  if (lost > 0) mirrors.world.judge.object(`lost_acks: ${MIRRORED} runs on ${image.machine} without ${lost} writes`);
-  if (disks.length === 1 && peer?.image.history.at(-1) === image.history.at(-1)) disks[0]!.history.push(++mirrors.generations);
+  if (lost > 0)
+    mirrors.world.judge.object(`lost_acks: ${MIRRORED} runs on ${image.machine} without ${lost} writes`);
+  if (disks.length === 1 && peer?.image.history.at(-1) === image.history.at(-1))
+    disks[0]!.history.push(++mirrors.generations);
   mirrors.acknowledged++;
   for (const disk of disks) disk.writes = mirrors.acknowledged;
   device.dirty = 10;
@@ -226,5 +269,7 @@ function write(mirrors: Mirrors, device: Device): void {
 /** Whether a mounted copy and its peer have every write. */
 export const isRedundant = ({ devices, acknowledged }: Mirrors): boolean =>
   [...devices.values()].some(
-    (device) => device.mount === "yes" && [device, device.peer].every((one) => one?.disk === "current" && one.image.writes === acknowledged),
+    (device) =>
+      device.mount === "yes" &&
+      [device, device.peer].every((one) => one?.disk === "current" && one.image.writes === acknowledged),
   );

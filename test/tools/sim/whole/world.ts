@@ -1,10 +1,10 @@
-import type { Mirrors } from "./mirrors.ts";
 import type { VirtualClock } from "../clock.ts";
 import type { Cuts } from "../cuts.ts";
 import type { Boot } from "../machine/machine.ts";
 import type { SimulatedNetwork } from "../network.ts";
 import type { Copies } from "./copies.ts";
 import type { Judge } from "./judge.ts";
+import type { Mirrors } from "./mirrors.ts";
 import type { Reach } from "./reach.ts";
 import type { Replication } from "./replication.ts";
 import type { Sharing } from "./sharing.ts";

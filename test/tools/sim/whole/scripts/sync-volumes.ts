@@ -15,10 +15,16 @@ function volumeTools({ world, machines, members, leader, expect, wait }: Tools) 
     writing,
     /** Waits for two good copies, and returns the primary, the secondary and the third machine. */
     mirrored: async () => {
-      await expect("stuck: there is no second copy", () => record()?.phase === "mirrored" && isRedundant(mirrors), 120_000);
+      await expect(
+        "stuck: there is no second copy",
+        () => record()?.phase === "mirrored" && isRedundant(mirrors),
+        120_000,
+      );
       await writing();
       await wait(15_000);
-      const pair = [record().primary, record().secondary].map((copy) => machines.find(({ id }) => id === copy?.machine)!);
+      const pair = [record().primary, record().secondary].map(
+        (copy) => machines.find(({ id }) => id === copy?.machine)!,
+      );
       return [pair[0]!, pair[1]!, machines.find((machine) => !pair.includes(machine))!] as const;
     },
     /** The machine receives nothing more, but its last answer still arrives. */
@@ -62,6 +68,7 @@ const rules = scripted([ledger], async (tools) => {
   await writing();
   primary.powerOff();
   await leader().syncVolumes.change(MIRRORED, earlier, { isFull: true });
+  if (record().phase === "mirrored") judge.object("a stale copy is recorded as good again");
   await wait(20_000);
   cuts.heal();
   primary.powerOn();
@@ -74,7 +81,8 @@ const rules = scripted([ledger], async (tools) => {
   primary.powerOff();
   mirrors.failing.clear();
   await wait(20_000);
-  if (record().phase === "alone" && record().primary.machine === secondary.id) judge.object("a stale copy is recorded as the only good one");
+  if (record().phase === "alone" && record().primary.machine === secondary.id)
+    judge.object("a stale copy is recorded as the only good one");
   cuts.heal();
   primary.powerOn();
   await mirrored();
@@ -108,13 +116,15 @@ const repairs = scripted([ledger], async (tools) => {
   primary.powerOff();
   secondary.powerOn();
   await wait(40_000);
-  if (!leader().view.state.events.some(({ kind }) => kind === "data-waiting")) judge.object("the wait is not reported");
+  if (!leader().view.state.events.some(({ kind }) => kind === "data-waiting"))
+    judge.object("the wait is not reported");
   mirrors.acknowledged = kept;
   await acceptDataLoss(members[0]!.running!.leadership!.leading()!.requests, MIRRORED, "consent");
   await writing();
   primary.powerOn();
   await mirrored();
-  if (!mirrors.images.has(image) || image.writes <= kept) judge.object("the copy with the lost writes is not kept");
+  if (!mirrors.images.has(image) || image.writes <= kept)
+    judge.object("the copy with the lost writes is not kept");
 });
 
 export const syncVolumeScripts = { "sync-rules": rules, "sync-repairs": repairs };

@@ -1,5 +1,3 @@
-import { syncVolume } from "./sync-volumes.ts";
-import { syncVolumeScripts } from "../scripts/sync-volumes.ts";
 import { careless } from "../scripts/careless.ts";
 import { delayScripts } from "../scripts/delays.ts";
 import { fencingScripts } from "../scripts/fencing.ts";
@@ -8,6 +6,7 @@ import { recoveryScripts } from "../scripts/recovery.ts";
 import { replicaSetScripts } from "../scripts/replica-sets.ts";
 import { rolledBackScripts } from "../scripts/rolled-back.ts";
 import { rollouts } from "../scripts/rollouts.ts";
+import { syncVolumeScripts } from "../scripts/sync-volumes.ts";
 import type { Theme } from "../theme.ts";
 import { adoption } from "./adoption.ts";
 import { contents } from "./contents.ts";
@@ -21,6 +20,7 @@ import { moves } from "./moves.ts";
 import { reboots } from "./reboots.ts";
 import { earlyFiles, replicaSet } from "./replica-sets.ts";
 import { sharing } from "./sharing.ts";
+import { syncVolume } from "./sync-volumes.ts";
 import { volumes } from "./volumes.ts";
 
 /** The whole, and worlds that are narrower. */
