@@ -15,6 +15,8 @@ copies=/var/lib/flotilla-copies mounts=/var/lib/flotilla-sync run=/run/flotilla-
 helper_parameter=/sys/module/drbd/parameters/usermode_helper
 mib=$((1024 * 1024))
 log_bytes=$((64 * mib))
+# If the size is a multiple of 256 KiB, DRBD drops the last word of its bitmap at an attach, and never resynchronizes those blocks.
+padding=4096
 disk_options=(--fencing=resource-and-stonith --on-io-error=call-local-io-error
   --resync-rate=40M --c-plan-ahead=5 --c-fill-target=2M --c-min-rate=40M --c-max-rate=400M)
 # A silent peer is given up after 2 s, and one whose disk hangs after 6 s. Timeouts are in tenths of a second.
@@ -108,7 +110,7 @@ is_broken() { [ -e "$state/abandoned" ] || { is_mounted && [ ! -e "$mount_point"
 
 read_capacity() { # DEVICE: $capacity
   load "/sys/block/${1##*/}/size" capacity
-  capacity=$((capacity * 512))
+  capacity=$((capacity ? capacity * 512 - padding : 0))
 }
 
 print_disk() { # PREFIX DRBD_STATE [SUFFIX]
@@ -148,7 +150,7 @@ measure() { # $size, $used and $available of the mounted file system
   read -r block total free <<<"$output"
   size=$((total * block + log_bytes)) used=$(((total - free) * block)) available=$((free * block))
   # XFS leaves out a remainder that is too small for an allocation group.
-  ((size > order[bytes] || size + mib <= order[bytes])) || size=${order[bytes]}
+  ((size > order[bytes] + padding || size + mib <= order[bytes])) || size=${order[bytes]}
 }
 
 report() {
@@ -269,7 +271,7 @@ survey() {
     select_volume "${entry%.*}"
     observe
     [ "$copy" = "${entry##*.}" ] || status=down disk=$(stored_disk "$directory")
-    [ ! -e "$directory/data.img" ] || stored=$(stat -c %s "$directory/data.img")
+    [ ! -e "$directory/data.img" ] || stored=$(($(stat -c %s "$directory/data.img") / mib * mib))
     load "$directory/record" _ record
     print_disk "copy $name ${entry##*.} $status" "$disk" "$stored ${record:--}"
   done
@@ -321,7 +323,7 @@ create_files() {
   # With copy-on-write, the preallocated blocks would serve only the first write.
   [ "$(stat -f -c %T "$directory")" != btrfs ] || chattr +C "$directory"
   rm -f "$new" "$directory/metadata.img" "$state/stored"
-  store_record && allocate "$directory/data.img" "${order[bytes]}" && allocate "$new" $(((33 + order[bytes] / 4096 / mib) * mib)) &&
+  store_record && allocate "$directory/data.img" $((order[bytes] + padding)) && allocate "$new" $(((33 + order[bytes] / 4096 / mib) * mib)) &&
     attempt "create DRBD's metadata" drbdmeta --force $((200 + order[number])) v08 "$new" flex-external create-md &&
     attempt "write $new" sync "$new" "$directory/data.img" &&
     attempt "rename $new" mv "$new" "$directory/metadata.img" &&
@@ -331,7 +333,7 @@ create_files() {
 grow_file() {
   local most=$((($(stat -c %s "$directory/metadata.img") - mib) * 32768))
   ((order[bytes] <= most)) || problem "this copy cannot grow beyond $((most / mib / 1024)) GiB: move the service to a third machine" || return
-  allocate "$directory/data.img" "${order[bytes]}" && attempt "enlarge $loop" losetup --set-capacity "$loop"
+  allocate "$directory/data.img" $((order[bytes] + padding)) && attempt "enlarge $loop" losetup --set-capacity "$loop"
 }
 
 open_loop() { # FILE: $loop
@@ -355,7 +357,8 @@ close_loops() {
 # --- The DRBD resource
 
 create_resource() {
-  local owner minor=$((200 + order[number])) resource=flotilla-${order[number]}
+  local owner
+  minor=$((200 + order[number])) resource=flotilla-${order[number]}
   load "$run/names/$resource" owner
   [ "${owner:-$name}" = "$name" ] || problem "the volume $owner still uses DRBD device $minor" || return
   install_helper && attempt "create the DRBD resource" drbdsetup new-resource "$resource" &&
@@ -516,8 +519,8 @@ format_once() {
   read -ra bytes <<<"$output"
   # The magic number, and the flag that mkfs.xfs clears last.
   [ "${bytes[*]:0:4} ${bytes[126]}" != "58 46 53 42 00" ] || return 0
-  # The peer may have an older kernel. Versions of xfsprogs without this file enable nothing newer.
-  [ ! -e $baseline ] || features=(-c "options=$baseline")
+  # The peer may have an older kernel. Versions of xfsprogs that lack this file, or reject it as 6.1 does, enable nothing newer.
+  ! mkfs.xfs -N -f -c "options=$baseline" "$device" >/dev/null || features=(-c "options=$baseline")
   attempt "format the volume" mkfs.xfs -q -f -K "${features[@]}" -l size=$log_bytes "$device"
 }
 
