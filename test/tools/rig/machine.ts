@@ -106,7 +106,7 @@ function hasBanner(address: string): Promise<boolean> {
 
 /** Asks the machine itself, because polling its sshd would trip a rate limit or a ban. */
 function isListening(chassis: Chassis, address: string): Promise<boolean> {
-  const script = `until systemctl -q is-active ssh && [ "$(ip -o addr show to "$0" -tentative)" ]; do sleep 0.2; done`;
+  const script = `until systemctl -q is-active ssh ssh.socket && [ "$(ip -o addr show to "$0" -tentative)" ]; do sleep 0.2; done`;
   return chassis.exec(["sh", "-c", script, address]).then(
     () => true,
     () => false,

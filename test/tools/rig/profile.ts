@@ -3,6 +3,15 @@ import { promisify } from "node:util";
 
 // A profile is a list of traits. Each changes the clean machine as a hardening guide or a hosting provider would.
 
+const CLOUD_PACKAGES_OF = {
+  "cloud-init": ["cloud-init", "netplan.io", "udev"],
+  "global-dns": ["systemd-resolved"],
+  "ssh-socket": [],
+  "sudo-rs": ["sudo-rs"],
+  "unattended-upgrades": ["unattended-upgrades"],
+  docker: ["docker.io", "docker-cli"],
+} as const;
+
 /** The traits, with the Debian packages that they need. traits.sh applies them, and docs/internals/testing.md describes them. */
 const PACKAGES_OF = {
   sudo: [],
@@ -23,21 +32,32 @@ const PACKAGES_OF = {
   uutils: ["rust-coreutils"],
   latency: ["python3"],
   ipv6: [],
+  ...CLOUD_PACKAGES_OF,
 } as const satisfies Record<string, readonly string[]>;
 
 export type Trait = keyof typeof PACKAGES_OF;
 
 const allTraits = Object.keys(PACKAGES_OF) as Trait[];
-export const hardened: readonly Trait[] = allTraits.filter((trait) => trait !== "ipv6");
+export const hardened: readonly Trait[] = allTraits.filter(
+  (trait) => trait !== "ipv6" && !(trait in CLOUD_PACKAGES_OF),
+);
+export const cloud: readonly Trait[] = ["sudo", "firewall", ...(Object.keys(CLOUD_PACKAGES_OF) as Trait[])];
+const profiles = new Map(Object.entries({ hardened, cloud }));
+
+/** Debian 12 lacks these packages, or has versions that predate such use. */
+export const needsDebian13 = (profile: readonly Trait[]): boolean =>
+  profile.some((trait) => ["uutils", "cloud-init", "sudo-rs", "docker"].includes(trait));
 
 /** Reads a list such as `hardened ipv6 -latency`, in which a hyphen removes a trait. */
 export function profileAsked(text = process.env["FLOTILLA_RIG_PROFILE"] ?? ""): Trait[] {
   const asked = new Set<Trait>();
   for (const word of text.match(/[^ ,]+/g) ?? []) {
     const name = word.replace(/^-/, "");
-    const traits = name === "hardened" ? hardened : allTraits.filter((trait) => trait === name);
+    const traits = profiles.get(name) ?? allTraits.filter((trait) => trait === name);
     if (traits.length === 0)
-      throw new Error(`FLOTILLA_RIG_PROFILE: ${name}: choose from hardened, ${allTraits.join(", ")}`);
+      throw new Error(
+        `FLOTILLA_RIG_PROFILE: ${name}: choose from ${[...profiles.keys(), ...allTraits].join(", ")}`,
+      );
     for (const trait of traits) word === name ? asked.add(trait) : asked.delete(trait);
   }
   return allTraits.filter((trait) => asked.has(trait));

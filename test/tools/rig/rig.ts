@@ -21,6 +21,7 @@ import {
   type Login,
   loginOf,
   type Networks,
+  needsDebian13,
   networksOf,
   packagesOf,
   privateNameOf,
@@ -256,9 +257,8 @@ export async function reinstallMachines({ name, directory, machines }: Rig): Pro
 export async function openRig(options: RigOptions): Promise<Rig> {
   const { say = () => {}, ...others } = options;
   const profile = options.profile ?? profileAsked();
-  // The uutils of Debian 12 predate their use as a system's coreutils.
   const kept = {
-    releases: releasesAsked(profile.includes("uutils") ? "trixie" : undefined),
+    releases: releasesAsked(needsDebian13(profile) ? "trixie" : undefined),
     ...others,
     profile,
   };

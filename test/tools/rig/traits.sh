@@ -31,7 +31,7 @@ early_service() {
 
 trait_sudo() {
   sshd_option 'PermitRootLogin no' 'PasswordAuthentication no'
-  add /etc/sudoers.d/hardening 'Defaults use_pty, umask=0027'
+  has sudo-rs || add /etc/sudoers.d/hardening 'Defaults use_pty, umask=0027'
 }
 
 trait_noisy() {
@@ -110,6 +110,49 @@ trait_latency() {
   cp "$here/delay.py" "$root/usr/local/sbin/"
   early_service delay 'ExecStart=python3 /usr/local/sbin/delay.py host0 15' Nice=-20
 }
+
+# The seed is on the disk and no other datasource is listed, so cloud-init asks no metadata service.
+trait_cloud-init() {
+  local seed=/var/lib/cloud/seed/nocloud unit
+  add /etc/cloud/cloud.cfg.d/90-rig.cfg 'datasource_list: [ NoCloud ]' 'system_info: {network: {renderers: [netplan]}}'
+  add $seed/meta-data "instance-id: $name" "local-hostname: $name"
+  # The rig has pinned the host key, and the disk is a device of the host.
+  add $seed/user-data '#cloud-config' 'manage_etc_hosts: true' 'ssh_deletekeys: false' 'ssh_genkeytypes: [ed25519]' \
+    'growpart: {mode: "off"}' 'resize_rootfs: false' 'locale: false'
+  add $seed/network-config 'version: 2' 'ethernets:' '  host0:' "    addresses: ['$private$number/$length']" \
+    "    routes: [{to: default, via: '${private}1'}]" '    accept-ra: false'
+  rm "$root/etc/systemd/network/10-host0.network"
+  inside systemctl -q enable cloud-{init-main,init-local,init-network,config,final}.service
+  # netplan needs udevd, which normally stays off in a container. Without rules and devices, it cannot touch the host's disks.
+  for unit in systemd-udevd{.service,-control.socket,-kernel.socket}; do
+    add "/etc/systemd/system/$unit.d/rig.conf" '[Unit]' ConditionPathIsReadWrite=
+  done
+  add /etc/systemd/system/systemd-udevd.service.d/rig.conf '[Service]' PrivateDevices=yes TemporaryFileSystem=/usr/lib/udev/rules.d
+}
+
+trait_global-dns() {
+  add /etc/systemd/resolved.conf.d/provider.conf '[Resolve]' "DNS=${private}1" FallbackDNS= LLMNR=no
+  ln -sf /run/systemd/resolve/stub-resolv.conf "$root/etc/resolv.conf"
+  inside systemctl -q enable systemd-resolved.service
+}
+
+trait_ssh-socket() {
+  add /etc/systemd/system/ssh.socket.d/port.conf '[Socket]' ListenStream= "ListenStream=$port"
+  inside systemctl -q disable ssh.service
+  inside systemctl -q enable ssh.socket
+}
+
+trait_sudo-rs() { ln -sf sudo-rs "$root/usr/bin/sudo"; }
+
+trait_unattended-upgrades() {
+  rm -f "$root"/etc/apt/sources.list{,.d/*}
+  add /etc/apt/sources.list 'deb [trusted=yes] file:/srv/updates ./'
+  add /srv/updates/Packages ''
+  add /etc/apt/apt.conf.d/60rig 'Unattended-Upgrade::Origins-Pattern { "origin=*"; };'
+  inside systemctl -q enable unattended-upgrades.service apt-daily{,-upgrade}.timer
+}
+
+trait_docker() { inside systemctl -q enable containerd.service docker.{socket,service}; }
 
 # interface NAME PREFIX [PARENT]: configures it for both network managers. The public network has the default route.
 interface() {
