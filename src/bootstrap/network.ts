@@ -9,7 +9,13 @@ import { asRoot } from "../core/machine/ssh/shell.ts";
 import type { Connection } from "../core/machine/ssh/ssh.ts";
 import { formatAddress } from "../core/raft/address.ts";
 import { defaultZone } from "../features/dns/decisions.ts";
-import { askResolver, obstacle, plainServer, resolverUnit } from "../features/dns/scripts.ts";
+import {
+  askResolver,
+  chooseRoute,
+  plainServer,
+  resolverRemedy,
+  resolverUnit,
+} from "../features/dns/scripts.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { shellScript } from "../util/shell-script.ts";
 import { type ClusterFile, type ListedMachine, operatorAddress } from "./cluster-file.ts";
@@ -59,7 +65,7 @@ export async function expectNames(
   const judge = async ({ connection }: Site): Promise<string | undefined> => {
     if (await succeeds(runScript(connection, lookup))) return undefined;
     const why = await reasonOn(connection, servers);
-    return why ?? (machines ? "the lookup through systemd-resolved failed" : undefined);
+    return why ?? (machines ? lookupFailed : undefined);
   };
   const reasons = await Promise.all(ready.map(judge));
   const at = `${members[0]}${dns.port === 53 ? "" : `#${dns.port}`}`;
@@ -78,7 +84,10 @@ const succeeds = (running: Promise<CommandResult>): Promise<boolean> =>
 
 const resolverInactive = "systemd-resolved is not running";
 const silent = "resolvectl is not responding";
+const lookupFailed = "the lookup through systemd-resolved failed";
 const remedies: Readonly<Record<string, string>> = {
+  [lookupFailed]:
+    "check `resolvectl status` and /etc/resolv.conf on these machines, and the members' firewalls",
   [resolverInactive]: "install and start systemd-resolved, which Flotilla configures automatically",
   [silent]:
     "run `systemctl reload dbus; systemctl restart systemd-resolved` on these machines and check `resolvectl dns`",
@@ -89,8 +98,8 @@ async function reasonOn(connection: Connection, servers: readonly string[]): Pro
   if (!(await succeeds(runCommand(connection, ["systemctl", "-q", "is-active", resolverUnit]))))
     return resolverInactive;
   try {
-    const why = obstacle(await askResolver(connection), servers, undefined);
-    return why && `systemd-resolved was not reconfigured: ${why}`;
+    const route = chooseRoute(await askResolver(connection), servers);
+    return route.kind === "none" ? `systemd-resolved was not reconfigured: ${route.reason}` : undefined;
   } catch (error) {
     return error instanceof FlotillaError && error.code === "resolver-silent" ? silent : describeError(error);
   }
@@ -98,7 +107,7 @@ async function reasonOn(connection: Connection, servers: readonly string[]): Pro
 
 function unknownOn(machines: readonly string[], reason: string, zone: string, at: string): MachineProblem {
   const forward = `forward the zone in the local resolver, for example in dnsmasq with server=/${zone}/${at}`;
-  const setUp = remedies[reason] ?? "configure the DNS servers per network interface instead of globally";
+  const setUp = remedies[reason] ?? resolverRemedy;
   return {
     message: `names in the zone ${zone} do not resolve on ${machines.join(", ")}: ${reason}`,
     hint: `${setUp}; or ${forward}`,

@@ -165,6 +165,7 @@ remove_program() {
 restore_resolver() {
   local ours=/run/systemd/resolved.conf.d/flotilla.conf
   [ ! -e /run/flotilla-names/links.sh ] || bash /run/flotilla-names/links.sh no
+  [ ! -e /sys/class/net/flotilla-dns ] || ip link delete flotilla-dns
   [ ! -e $ours ] || { rm $ours && systemctl try-restart systemd-resolved.service; }
 }
 

@@ -10,6 +10,9 @@ import { shellScript } from "../../util/shell-script.ts";
 const directory = "/run/flotilla-names";
 /** Runs the script again whenever networkd or resolved records something new about links. */
 const linkWatch = "flotilla-names.path";
+const relayLink = "flotilla-dns";
+const relayListener = "127.0.0.55:7453";
+const dropIn = "/run/systemd/resolved.conf.d/flotilla.conf";
 
 export const resolverUnit = "systemd-resolved.service";
 
@@ -24,10 +27,17 @@ export interface ResolverState {
   readonly isKeptToLinks: boolean;
   /** Whether programs bypass systemd-resolved and ask the servers that it lists: first the global ones, then those of links. */
   readonly isBypassed: boolean;
+  /** Whether programs ask systemd-resolved itself, through its stub listener or its NSS module. */
+  readonly isQueried: boolean;
+  readonly hasRelay: boolean;
 }
 
 /** resolvectl breaks lines at the terminal's width. A link may get its servers a moment after its address. */
-const script = shellScript("features/dns/scripts/resolver.sh", { LINK_WATCH: linkWatch }).trimEnd();
+const script = shellScript("features/dns/scripts/resolver.sh", {
+  LINK_WATCH: linkWatch,
+  RELAY_LINK: relayLink,
+  DROP_IN: dropIn,
+}).trimEnd();
 
 /** Rejects with "resolver-silent", or if the connection ends. */
 export async function askResolver(connection: Connection): Promise<ResolverState> {
@@ -73,6 +83,8 @@ export function parseResolver(text: string): ResolverState {
     isServedByLinks: links.some(([key]) => values.get(key.replace("dns", "default-route"))?.[0] === "yes"),
     isKeptToLinks: sections.has("kept-to-links"),
     isBypassed: sections.has("bypassed"),
+    isQueried: sections.has("queried"),
+    hasRelay: sections.has("relay"),
   };
 }
 
@@ -115,6 +127,22 @@ async function keepToLinks(connection: Connection, isKept: boolean): Promise<voi
   });
 }
 
+/** Starts or updates the relay, and returns whether that was necessary. Without `names`, stops it. Rejects as `keepToLinks` does. */
+async function relayZone(connection: Connection, names: NameService | undefined): Promise<boolean> {
+  const { stdout } = await runScript(connection, {
+    shell: "bash",
+    text: shellScript("features/dns/scripts/relay.sh", {
+      LINK: relayLink,
+      LISTENER: relayListener,
+      DIRECTORY: directory,
+    }),
+    name: "flotilla-names",
+    args: names ? [names.zone, ...names.servers()] : [],
+    failure: { code: "resolver-failed", message: (stderr) => `cannot configure the DNS relay: ${stderr}` },
+  });
+  return stdout.trim() === "started";
+}
+
 declare module "../../core/leader/context.ts" {
   interface LeaderServices {
     /** The name servers to configure on machines. Without it, their resolvers are not changed. */
@@ -131,10 +159,15 @@ export interface NameService {
 
 type ResolverLink = Pick<
   MachineLink,
-  "states" | "readFiles" | "writeFiles" | "removeFiles" | "restart" | "askResolver" | "keepToLinks"
+  | "states"
+  | "readFiles"
+  | "writeFiles"
+  | "removeFiles"
+  | "restart"
+  | "askResolver"
+  | "keepToLinks"
+  | "relayZone"
 >;
-
-const dropIn = "/run/systemd/resolved.conf.d/flotilla.conf";
 
 /** `~` sends only questions for names in the zone to these servers. */
 export const resolverFile = ({ zone, servers }: NameService): string =>
@@ -145,20 +178,27 @@ const serversIn = (file = ""): string[] => /^DNS=(.*)$/m.exec(file)?.[1]?.split(
 /** How many servers in /etc/resolv.conf the C library asks. */
 const LISTED_SERVERS_MAX = 3;
 
-/** Why adding the members as servers would break other lookups. systemd-resolved treats all its servers as equivalent. */
-export function obstacle(
-  state: ResolverState,
-  wanted: readonly string[],
-  present: string | undefined,
-): string | undefined {
-  const own = [...wanted, ...serversIn(present)];
-  const others = state.servers.filter((server) => !own.includes(server));
-  if (others.length > 0) return `the machine has global DNS servers (${others.join(", ")})`;
-  if (!state.isServedByLinks) return "no network interface has a DNS server";
-  if (state.isBypassed && wanted.length >= LISTED_SERVERS_MAX)
-    return "/etc/resolv.conf lists the DNS servers directly, and programs use only the first three";
-  return state.domains.includes("~.") ? "Domains=~. is set globally" : undefined;
+/** How queries for the zone reach the members: as the global servers, through a relay (see relay.sh), or not at all. */
+type ZoneRoute = { readonly kind: "global" | "relay" } | { readonly kind: "none"; readonly reason: string };
+
+/**
+ * Global servers are preferred, because containers on a default network inherit them. But systemd-resolved treats them all as
+ * equivalent, so the members can be global only if links serve every other name.
+ */
+export function chooseRoute(state: ResolverState, wanted: readonly string[], present?: string): ZoneRoute {
+  // resolvectl lists a link's server as global too, if it is on loopback.
+  const own = [...wanted, ...serversIn(present), relayListener];
+  const hasOthers = state.servers.some((server) => !own.includes(server));
+  // Any server of ours would disable the fallback servers.
+  if (!hasOthers && !state.isServedByLinks) return { kind: "none", reason: "the machine has no DNS server" };
+  const isListFull = state.isBypassed && wanted.length >= LISTED_SERVERS_MAX;
+  if (!hasOthers && !isListFull && !state.domains.includes("~.")) return { kind: "global" };
+  if (state.isQueried) return { kind: "relay" };
+  return { kind: "none", reason: "/etc/resolv.conf lists the DNS servers directly" };
 }
+
+export const resolverRemedy =
+  "give systemd-resolved a DNS server, and link /etc/resolv.conf to /run/systemd/resolve/stub-resolv.conf";
 
 /**
  * Configures systemd-resolved, if it runs, to query the members for the cluster's zone. Returns whether anything changed.
@@ -174,18 +214,20 @@ export async function pointResolver(
   if (unit?.active !== "active" || wanted.length === 0) return false;
   const present = (await link.readFiles([dropIn])).get(dropIn);
   const state = await link.askResolver();
-  const why = obstacle(state, wanted, present);
-  if (why !== undefined) {
+  const route = chooseRoute(state, wanted, present);
+  if (route.kind !== "relay" && state.hasRelay) await link.relayZone(undefined);
+  if (route.kind !== "global") {
     if (present !== undefined) {
       await link.removeFiles([dropIn]);
       await restart(link);
     }
     if (state.isKeptToLinks) await link.keepToLinks(false);
+    if (route.kind !== "none") return link.relayZone(names);
     throw new FlotillaError(
       "resolver-taken",
-      `adding the members as DNS servers would break other lookups: ${why}`,
+      `adding the members as DNS servers would break other lookups: ${route.reason}`,
       {
-        hint: `forward the zone ${names.zone} to the members in the machine's resolver, or configure DNS servers per interface`,
+        hint: `${resolverRemedy}; or forward the zone ${names.zone} to the members in the machine's resolver`,
       },
     );
   }
@@ -225,6 +267,7 @@ function updateResolver(
 const operations = (bind: BindOperation) => ({
   askResolver: bind(askResolver),
   keepToLinks: bind(keepToLinks),
+  relayZone: bind(relayZone),
 });
 
 declare module "../../core/machine/link.ts" {

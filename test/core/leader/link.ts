@@ -230,6 +230,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
       done.push(`drop ${keys.join(" ")}`);
       return keys.length;
     },
+    relayZone: (names) => act(names ? "start relay" : "stop relay", () => names !== undefined),
     keepToLinks: (isKept) => act(isKept ? "keep to links" : "let links go", () => {}),
     isLeaving: async () => false,
     onShutdown: () => {},

@@ -96,10 +96,9 @@ test("servers for the whole machine, wherever they are from, are left alone", as
   await waitUntil(10_000, "it is let go", async () => !(await isPointed()));
   await waitUntil(5_000, "so are its links", async () => !(await linkDomains()).includes("~."));
   await expectOtherNames();
-  const file = `${rig.directory}/operator/cluster.toml`;
-  const { stderr } = await scene.ctl(["bootstrap", file, "--yes", "--dry-run"]);
-  const why = `the machine has global DNS servers (${rig.hostAddress})`;
-  assert.match(stderr, `do not resolve on m1: systemd-resolved was not reconfigured: ${why}`);
+  const isRelayed = async () => (await lookUp("m2.machines.flotilla")) === other.address;
+  await waitUntil(30_000, "the relay answers", isRelayed);
+  await expectOtherNames();
   // Now only /etc/resolv.conf has a server.
   await inShell(`rm ${own} /etc/systemd/network/10-host0.network.d/dns.conf /etc/resolv.conf
     echo nameserver ${rig.hostAddress} >/etc/resolv.conf; networkctl reload; networkctl reconfigure host0`);
@@ -107,6 +106,15 @@ test("servers for the whole machine, wherever they are from, are left alone", as
   await scene.untilWhole();
   await expectOtherNames();
   assert.is(await isPointed(), false);
+  await waitUntil(
+    30_000,
+    "the relay is gone",
+    async () => !(await inShell("ip link")).includes("flotilla-dns"),
+  );
+  const file = `${rig.directory}/operator/cluster.toml`;
+  const { stderr } = await scene.ctl(["bootstrap", file, "--yes", "--dry-run"]);
+  const why = "/etc/resolv.conf lists the DNS servers directly";
+  assert.match(stderr, `do not resolve on m1: systemd-resolved was not reconfigured: ${why}`);
 });
 
 test.run();

@@ -26,7 +26,14 @@ function scene(besides: Partial<ResolverState> = {}) {
     return result;
   };
   link.askResolver = async () => ({
-    ...{ isServedByLinks: true, isKeptToLinks, isBypassed: false, ...besides },
+    ...{
+      isServedByLinks: true,
+      isKeptToLinks,
+      isBypassed: false,
+      isQueried: true,
+      hasRelay: false,
+      ...besides,
+    },
     servers: [...(besides.servers ?? []), ...(read ? ["192.0.2.1", "192.0.2.2", "192.0.2.3"] : [])],
     domains: [...(besides.domains ?? []), ...(read ? ["~flotilla"] : [])],
   });
@@ -62,10 +69,9 @@ test("where the connection broke before the restart, that is made up for", async
 
 test("a machine whose other names would suffer is left as it is, and let go if it was not", async () => {
   const hindrances: readonly Partial<ResolverState>[] = [
-    { servers: ["192.0.2.53"] },
+    { servers: ["192.0.2.53"], isQueried: false },
     { isServedByLinks: false },
-    { isBypassed: true },
-    { domains: ["~."] },
+    { isBypassed: true, isQueried: false },
   ];
   for (const hindrance of hindrances) {
     const { link, files, done, point } = scene(hindrance);
@@ -76,6 +82,30 @@ test("a machine whose other names would suffer is left as it is, and let go if i
     done.length = 0;
     assert.is(await point(), "resolver-taken");
     assert.equal([files.has(path), done], [false, ["remove", `restart ${service}`, "let links go"]]);
+  }
+});
+
+test("a machine keeps its own global settings, and gets a relay", async () => {
+  const servers = ["192.0.2.53"];
+  for (const settings of [{ servers }, { servers, isServedByLinks: false }, { domains: ["~."] }]) {
+    const { files, done, point } = scene(settings);
+    assert.is(await point(), true);
+    assert.equal(done.splice(0), ["start relay"]);
+    files.set(path, resolverFile(names));
+    await point();
+    assert.equal(done, ["remove", `restart ${service}`, "start relay"]);
+  }
+});
+
+test("the relay stops when the global servers are gone", async () => {
+  for (const isServedByLinks of [true, false]) {
+    const { done, point, isPointed } = scene({
+      hasRelay: true,
+      servers: ["127.0.0.55:7453"],
+      isServedByLinks,
+    });
+    await point();
+    assert.equal([done[0], isPointed()], ["stop relay", isServedByLinks]);
   }
 });
 

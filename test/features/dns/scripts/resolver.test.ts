@@ -23,7 +23,7 @@ Link 3 (wg0): no
 test("what systemd-resolved says of the whole machine and of its links", () => {
   const state = {
     ...{ servers: ["192.0.2.1", "192.0.2.2:5353"], domains: ["~flotilla"] },
-    ...{ isServedByLinks: true, isKeptToLinks: false, isBypassed: false },
+    ...{ isServedByLinks: true, isKeptToLinks: false, isBypassed: false, isQueried: false, hasRelay: false },
   };
   assert.equal(parseResolver(said(" 198.51.100.1")), state);
   assert.equal(parseResolver(said("")), { ...state, isServedByLinks: false }, "only the VPN has a server");

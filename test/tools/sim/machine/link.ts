@@ -136,6 +136,7 @@ export async function connectSimulated(
             answer(undefined);
           },
         }),
+      relayZone: async () => false,
       keepToLinks: async () => {},
       inspectStorage: looksOver(connection, at, world),
       checkRouting: async () => [],
