@@ -139,6 +139,8 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
         withProfile("hardened", fileJob("test/e2e/docs/tutorial.test.ts")),
         withProfile("hardened", onMachines("test/tools/story/main.ts 007")),
         withProfile("hardened ipv6", onMachines("test/tools/demo/demo.ts")),
+        withProfile("cloud", fileJob("test/e2e/docs/tutorial.test.ts")),
+        withProfile("cloud", onMachines("test/tools/story/main.ts 008")),
         onMachines("test/tools/attacks/attacks.ts"),
         onMachines("test/tools/chaos/main.ts --rounds 20"),
         program("test/tools/model/main.ts"),

@@ -127,7 +127,8 @@ trait_cloud-init() {
   for unit in systemd-udevd{.service,-control.socket,-kernel.socket}; do
     add "/etc/systemd/system/$unit.d/rig.conf" '[Unit]' ConditionPathIsReadWrite=
   done
-  add /etc/systemd/system/systemd-udevd.service.d/rig.conf '[Service]' PrivateDevices=yes TemporaryFileSystem=/usr/lib/udev/rules.d
+  add /etc/systemd/system/systemd-udevd.service.d/rig.conf '[Service]' PrivateDevices=yes TemporaryFileSystem=/usr/lib/udev/rules.d \
+    Environment=SYSTEMD_LOG_LEVEL=crit
 }
 
 trait_global-dns() {
@@ -147,7 +148,7 @@ trait_sudo-rs() { ln -sf sudo-rs "$root/usr/bin/sudo"; }
 trait_unattended-upgrades() {
   rm -f "$root"/etc/apt/sources.list{,.d/*}
   add /etc/apt/sources.list 'deb [trusted=yes] file:/srv/updates ./'
-  add /srv/updates/Packages ''
+  install -D -m 644 /dev/null "$root/srv/updates/Packages"
   add /etc/apt/apt.conf.d/60rig 'Unattended-Upgrade::Origins-Pattern { "origin=*"; };'
   inside systemctl -q enable unattended-upgrades.service apt-daily{,-upgrade}.timer
 }

@@ -7,6 +7,7 @@ import { openReader } from "../docs/reader.ts";
 import { areAllReady, openCluster } from "../rig/cluster.ts";
 import { buildContainerRoot, buildRepository } from "../rig/image.ts";
 import { installPackages } from "../rig/install.ts";
+import { prepareBootstrap } from "../rig/operator.ts";
 import { hostPodman, openContainerRig, podmanPackages, useOwnPodmanStorage } from "../rig/podman.ts";
 import type { Rig } from "../rig/rig.ts";
 import { openBareRig } from "./bare.ts";
@@ -28,7 +29,8 @@ async function prepareDirectory(rig: Rig, directory: string, password: string): 
   cpSync(new URL("stack-008", import.meta.url), directory, { recursive: true });
   writeFileSync(`${directory}/.env`, `DB_PASSWORD=${randomUUID()}\nAPI_PASSWORD=${password}\n`);
   for (const machine of rig.machines) await machine.exec("apt-get", "update");
-  const init = `flotillactl --ssh-identity-file ${rig.keyFile} init 192.0.2.11 192.0.2.12 192.0.2.13 --yes`;
+  const logins = rig.machines.map(({ address }) => `${rig.login.user}@${address}`).join(" ");
+  const init = `flotillactl --ssh-identity-file ${rig.keyFile} init ${logins} --yes`;
   say(`$ ${init}`);
   say(await (await openReader(rig)).run({ at: "init", text: `cd ${directory}; ${init}` }));
   // The rig's client expects this name.
@@ -59,6 +61,10 @@ export async function play(): Promise<Outcome> {
   headline("Three commands");
   await prepareDirectory(rig, directory, password);
   say(readFileSync(`${directory}/compose.yaml`, "utf8"));
+  await prepareBootstrap(rig, `${directory}/cluster.toml`, cluster.ctl, {
+    heedsWarnings: true,
+    isFromInit: true,
+  });
   await run("bootstrap", `${directory}/cluster.toml`, "--yes");
   await run("apply", directory);
   const author = startAuthor(rig.machines, password);
@@ -98,8 +104,9 @@ export async function play(): Promise<Outcome> {
   };
   const release = await measure("A release of WordPress", () => publish(2));
   const migration = await measure("A release that migrates for two minutes", () => publish(3));
+  const reloadCommand = rig.profile.includes("firewall") ? "ufw reload" : "systemctl restart nftables";
   const reload = await measure("A reload of the firewall", async () =>
-    (await cluster.home(PROJECT)).exec("systemctl", "restart", "nftables"),
+    (await cluster.home(PROJECT)).exec(...reloadCommand.split(" ")),
   );
   const sidecar = await measure("A new sidecar, which keeps crashing", async () => {
     appendFileSync(`${directory}/.env`, "COMPOSE_PROFILES=monitoring\n");
