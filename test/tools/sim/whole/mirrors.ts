@@ -1,7 +1,7 @@
 import type { Boot } from "../machine/machine.ts";
 import type { World } from "./world.ts";
 
-// A model of sync-volumes/engine.sh and of DRBD, with one volume and a client that keeps writing to its service.
+// A model of sync-volumes/scripts/engine.sh and of DRBD, with one volume and a client that keeps writing to its service.
 
 export const MIRRORED = "ledger.service";
 const TICK_MS = 100;
