@@ -11,7 +11,6 @@ export const hostPackages: readonly HostPackage[] = [
   { name: "g++", provides: "g++" },
   { name: "jq", provides: "jq" },
   { name: "libsystemd-dev", provides: "/usr/include/systemd/sd-journal.h" },
-  { name: "libarchive-tools", provides: "bsdtar" },
   { name: "openssh-sftp-server", provides: "/usr/lib/openssh/sftp-server" },
   { name: "openssl", provides: "openssl" },
   { name: "patch", provides: "patch" },

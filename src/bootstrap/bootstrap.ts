@@ -17,10 +17,10 @@ import { type Login, withLogins } from "./login.ts";
 import { memberFiles } from "./member-files.ts";
 import { assembleMembers } from "./membership.ts";
 import { checkConnections, expectNames } from "./network.ts";
+import { createNodeInstaller } from "./node/installer.ts";
 import {
   foreignClusterHint,
   isForeign,
-  localNode,
   planMachines,
   planQuorum,
   type Quorum,
@@ -32,7 +32,7 @@ import { recoverState } from "./recovery.ts";
 import { findRelease } from "./release.ts";
 import { expectCurrentAuthority, renewExpired } from "./renewal.ts";
 import { beginRescue, completeRescue, isRescue } from "./rescue.ts";
-import { problemOfError, type Run, withoutFailed } from "./run.ts";
+import { forEachMachine, problemOfError, type Run, withoutFailed } from "./run.ts";
 import { inspectMachines, isBlank, type Site } from "./survey.ts";
 import { prepareSyncVolumes } from "./sync-volumes.ts";
 import { clockPpmOf, judgeClocks, judgeCount, judgeNames, type MachineProblem } from "./verdict.ts";
@@ -95,33 +95,41 @@ async function bringUp(
     const blank = new Set(names(ours.filter(({ survey }) => isBlank(survey)).map(({ machine }) => machine)));
     await expectCurrentAuthority(run, ours);
     const credentials = await ensureCredentials(run.state, run.file, { ...run, blank }, new Date());
-    const own = await refuseRemoved(run, await renewExpired(run, ours, credentials), credentials);
-    const members = own.filter(({ machine }) => machine.isMember);
+    const admitted = await refuseRemoved(run, await renewExpired(run, ours, credentials), credentials);
     const absent = listedMembers(run).filter((machine) => !sites.some((site) => site.machine === machine));
-    warnOfMembers(run, members);
+    warnOfMembers(run, membersAmong(admitted));
     const foreign = sites.filter((site) => site.machine.isMember && !ours.includes(site)).map(seen);
     const quorumOf = (able: readonly Site[]): Quorum => {
-      const failed = members.filter((site) => !able.includes(site)).map(({ machine }) => machine);
+      const failed = membersAmong(admitted)
+        .map(({ machine }) => machine)
+        .filter((machine) => !able.some((site) => site.machine === machine));
       return grantedQuorum(run, [...able.map(seen), ...foreign], names([...absent, ...failed]));
     };
+    const quorum = quorumOf(membersAmong(admitted));
+    const nodes = createNodeInstaller(run);
+    const supplied = await forEachMachine(run, admitted, (site) => nodes.check(site).then(() => site));
+    // A new cluster needs all of its members.
+    const isBlocked = (left: readonly Site[]): boolean =>
+      quorum.kind === "found" && left.length < admitted.length;
+    if (isBlocked(supplied)) return undefined;
+    if (isFirstPass) await checkConnections(run, supplied);
+    await installPackages(run, supplied);
+    const own = await nodes.plan(supplied);
+    if (isBlocked(own)) return undefined;
+    const members = membersAmong(own);
     const files = filesOf(run, members, credentials);
-    const planned = own.map(({ machine: { name }, survey }) => ({ name, survey, files: files.get(name) }));
-    const how = {
-      release: release.name,
-      isRotatingSshKeys: run.rotated.has("ssh-keys"),
-      node: localNode(),
-    };
-    const steps = planMachines(run.file.name, how, planned);
-    const quorum = quorumOf(members);
-    if (isFirstPass) await checkConnections(run, own);
-    await installPackages(run, own);
+    const steps = planMachines(
+      run.file.name,
+      { release: release.name, isRotatingSshKeys: run.rotated.has("ssh-keys") },
+      own.map(({ machine: { name }, survey, node }) => ({ name, survey, node, files: files.get(name) })),
+    );
     await preparePools(run, own);
     await prepareSyncVolumes(run, own);
     if (run.isDry) {
       for (const step of steps) run.report.changed(step.on, step.what);
       return await dryRunCluster(run, { members, quorum, credentials, steps, files }, own);
     }
-    await prepareMachines(run, own, { steps, files }, release);
+    await prepareMachines(run, own, { steps, files }, release, nodes);
     const able = withoutFailed(run, members);
     const assembling = { members: able, quorum: quorumOf(able), credentials, steps, files };
     const [outdated, ...others] = able
@@ -146,6 +154,7 @@ async function bringUp(
 
 const names = (machines: readonly ListedMachine[]): string[] => machines.map(({ name }) => name);
 const listedMembers = ({ file }: Run): ListedMachine[] => file.machines.filter(({ isMember }) => isMember);
+const membersAmong = (sites: readonly Site[]): Site[] => sites.filter(({ machine }) => machine.isMember);
 const seen = ({ machine, survey }: Site) => ({ name: machine.name, survey });
 
 /** Returns how to get a quorum. Without one it throws, so that nothing is changed. */

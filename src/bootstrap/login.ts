@@ -1,6 +1,6 @@
 import { execFile, spawn, spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { homedir, tmpdir } from "node:os";
+import { existsSync, rmSync, writeFileSync } from "node:fs";
+import { homedir } from "node:os";
 import { join } from "node:path";
 import { Duplex } from "node:stream";
 import { promisify } from "node:util";
@@ -24,6 +24,7 @@ import {
 import { formatAddress } from "../core/raft/address.ts";
 import type { Clock } from "../util/clock.ts";
 import { FlotillaError } from "../util/error.ts";
+import { makeSocketDirectory } from "../util/socket-directory.ts";
 import { defaultKeyFiles, defaultKeyPaths } from "../util/ssh-keys.ts";
 import { readPem } from "../util/text-file.ts";
 import { clientOf, readIssued } from "./authority.ts";
@@ -133,7 +134,7 @@ export interface CertificateLogin {
 async function logInByCertificate(login: CertificateLogin): Promise<Connection> {
   const { target, clock, signal, silenceMs } = login;
   const at = describeTarget(target);
-  const directory = mkdtempSync(join(tmpdir(), "flotilla-ssh-"));
+  const directory = makeSocketDirectory();
   const knownHosts = join(directory, "known_hosts");
   writeFileSync(knownHosts, `pinned ${target.hostKey}\n`);
   const shared = ["-F", "/dev/null", "-T", "-S", join(directory, "s")];

@@ -1,37 +1,10 @@
-import { machine, type } from "node:os";
 import type { MachineFile } from "../core/lease/machine-files.ts";
-import { type AuthorizedKey, authorize, hashOfText, keyComment, ownNodeIn } from "./member-files.ts";
+import { type AuthorizedKey, authorize, hashOfText, keyComment } from "./member-files.ts";
+import { describeNodeChoice, type NodeChoice } from "./node/choice.ts";
 import type { Founding } from "./state-dir.ts";
 import type { Survey } from "./survey.ts";
-import { isNodeEnough } from "./verdict.ts";
 
 // Decides, without side effects, what must be done on each machine, and whether the cluster may be founded.
-
-/** The Node that runs bootstrap, and that bootstrap can copy to members. */
-export interface LocalNode {
-  /** `v24.1.0` */
-  readonly version: string;
-  /** `uname -sm` of the machines that can run a copy; undefined if it needs shared libraries of its own. */
-  readonly platform: string | undefined;
-}
-
-export function localNode(): LocalNode {
-  const isShared = Object.entries(process.config.variables).some(
-    ([name, value]) => name.startsWith("node_shared") && String(value) === "true",
-  );
-  return { version: process.version, platform: isShared ? undefined : `${type()} ${machine()}` };
-}
-
-/** Why a member needs a copy of the local Node, if it does. A working copy is replaced only by a newer Node for its platform. */
-export function reasonToBringNode(
-  local: LocalNode,
-  { node, ownNode, prefix, platform }: Survey,
-): string | undefined {
-  if (node !== ownNodeIn(prefix) || ownNode === local.version) return undefined;
-  if (ownNode === undefined || !isNodeEnough(ownNode.slice(1))) return "no supported version found";
-  const isNewer = local.version.localeCompare(ownNode, "en", { numeric: true }) > 0;
-  return isNewer && local.platform === platform ? `upgrade from ${ownNode}` : undefined;
-}
 
 /** The wanted and the present state of one machine. */
 export interface Planned {
@@ -39,11 +12,13 @@ export interface Planned {
   readonly survey: Survey;
   /** The files of a member; undefined: it only runs units. */
   readonly files: readonly MachineFile[] | undefined;
+  readonly node?: NodeChoice | undefined;
 }
 
 /** A step on a machine that does not need the cluster. `what` describes it for the progress and for a dry run. */
 export type Preparation = { readonly on: string; readonly what: string } & (
-  | { readonly kind: "take-ssh-key" | "bring-node" | "enable" }
+  | { readonly kind: "take-ssh-key" | "enable" }
+  | { readonly kind: "install-node"; readonly node: NodeChoice }
   /** `isNext`: the key is made beside the present one, which stays in use until every machine accepts the new one. */
   | { readonly kind: "make-ssh-key"; readonly isNext: boolean }
   | { readonly kind: "install"; readonly release: string }
@@ -54,16 +29,12 @@ export type Preparation = { readonly on: string; readonly what: string } & (
 /** Plans the steps on the machines, in their order on each machine. */
 export function planMachines(
   cluster: string,
-  {
-    release,
-    isRotatingSshKeys,
-    node,
-  }: { readonly release: string; readonly isRotatingSshKeys: boolean; readonly node: LocalNode },
+  { release, isRotatingSshKeys }: { readonly release: string; readonly isRotatingSshKeys: boolean },
   machines: readonly Planned[],
 ): Preparation[] {
   const getsNext = ({ survey }: Planned) =>
     isRotatingSshKeys && survey.sshKey !== undefined && survey.nextSshKey === undefined;
-  return machines.flatMap(({ name: on, survey, files }): Preparation[] => {
+  return machines.flatMap(({ name: on, survey, files, node }): Preparation[] => {
     const steps: Preparation[] = [];
     const members = machines
       .filter(({ files }) => files !== undefined)
@@ -73,8 +44,7 @@ export function planMachines(
       const isNext = getsNext({ name: on, survey, files });
       if (survey.sshKey === undefined || isNext)
         steps.push({ kind: "make-ssh-key", on, isNext, what: `generate ${isNext ? "a new" : "an"} SSH key` });
-      const reason = reasonToBringNode(node, survey);
-      if (reason) steps.push({ kind: "bring-node", on, what: `install Node ${node.version} (${reason})` });
+      if (node) steps.push({ kind: "install-node", on, node, what: describeNodeChoice(node) });
       if (survey.release !== release) {
         const instead = survey.release === undefined ? "" : `, replacing ${survey.release}`;
         steps.push({ kind: "install", on, release, what: `install Flotilla ${release}${instead}` });

@@ -1,18 +1,16 @@
-import { readFile } from "node:fs/promises";
-import { promisify } from "node:util";
-import { gzip } from "node:zlib";
 import type { Client } from "../api/client/client.ts";
 import type { MachineView } from "../api/contract/machine.ts";
 import { sudoFiles } from "../core/machine/files/files.ts";
 import { runAsRoot } from "../core/machine/ssh/exec.ts";
-import type { Connection } from "../core/machine/ssh/ssh.ts";
 import { poolDirectory } from "../features/datasets/options/data.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { shellScript } from "../util/shell-script.ts";
 import { POOL_BYTES_MIN, type PoolSettings } from "./cluster-file.ts";
-import { keyComment, ownNodeIn } from "./member-files.ts";
+import { keyComment } from "./member-files.ts";
 import type { Assembling } from "./membership.ts";
+import type { NodeInstaller } from "./node/installer.ts";
 import { isForRestart, type Preparation, sshKeysOf } from "./plan.ts";
+import { judgePodman } from "./podman.ts";
 import type { Release } from "./release.ts";
 import { epelHint, judgeRestic } from "./restic.ts";
 import { forEachMachine, type Run, withoutFailed } from "./run.ts";
@@ -32,13 +30,16 @@ import type { Site } from "./survey.ts";
 
 const INSTALL_MS = 30 * 60_000;
 
+const versionChecks = { "restic version": judgeRestic, "podman --version": judgePodman };
+
 /** Installs the packages of cluster.toml that a machine lacks. Their services are left disabled. */
 export async function installPackages(run: Run, sites: readonly Site[]): Promise<void> {
   await forEachMachine(run, sites, async (site) => {
     await installMissing(run, site, [...new Set([...run.file.packages, ...site.machine.packages])]);
-    const { stdout } = await runAsRoot(site.connection, ["sh", "-c", "restic version"]);
-    const outdated = judgeRestic(stdout);
-    if (outdated) run.report.warn(site.machine.name, outdated);
+    for (const [command, judge] of Object.entries(versionChecks)) {
+      const outdated = judge((await runAsRoot(site.connection, ["sh", "-c", command])).stdout);
+      if (outdated) run.report.warn(site.machine.name, outdated);
+    }
   });
 }
 
@@ -134,6 +135,7 @@ export async function prepareMachines(
   sites: readonly Site[],
   { steps, files }: Pick<Assembling, "steps" | "files">,
   release: Release,
+  nodes: NodeInstaller,
 ): Promise<void> {
   const { file, report } = run;
   const keys = new Map(sites.map(({ machine, survey }) => [machine.name, sshKeysOf(survey)]));
@@ -149,15 +151,16 @@ export async function prepareMachines(
       }
     });
   };
-  const doStep = async ({ connection, machine, survey }: Site, step: Preparation): Promise<void> => {
+  const doStep = async (site: Site, step: Preparation): Promise<void> => {
+    const { connection, machine, survey } = site;
     switch (step.kind) {
       case "make-ssh-key":
         keys.get(step.on)?.push(await makeSshKey(connection, keyComment(file.name, step.on), step.isNext));
         return;
       case "take-ssh-key":
         return isForRestart(step, survey) ? undefined : takeSshKey(connection);
-      case "bring-node":
-        return bringNode(connection, ownNodeIn(survey.prefix));
+      case "install-node":
+        return nodes.install(site, step.node);
       case "install":
         await unpack(connection, release);
         return isForRestart(step, survey) ? undefined : switchRelease(connection, release.name);
@@ -181,31 +184,6 @@ export async function prepareMachines(
   };
   await doSteps(({ kind }) => kind === "make-ssh-key");
   await doSteps(({ kind }) => kind !== "make-ssh-key");
-}
-
-/** Enough for some 40 MB over a slow connection. */
-const UPLOAD_LIMIT_MS = 600_000;
-
-let packed: Promise<Buffer> | undefined;
-
-/** Copies the Node of this program to a member. Rejects with "node-unfit" if it does not run there. */
-async function bringNode(connection: Connection, path: string): Promise<void> {
-  packed ??= readFile(process.execPath).then((bytes) => promisify(gzip)(bytes, { level: 1 }));
-  const script = `umask 022; mkdir -p "\${1%/*}"; gunzip >"$1.new"; chmod 755 "$1.new"
-"$1.new" --version >/dev/null || { rm -f "$1.new"; exit 1; }; durable_rename "$1.new" "$1"`;
-  try {
-    await runStep(connection, script, [path], { stdin: await packed, limitMs: UPLOAD_LIMIT_MS });
-  } catch (cause) {
-    throw new FlotillaError(
-      "node-unfit",
-      `the local Node ${process.version} binary does not run on the machine`,
-      {
-        at: connection.at,
-        hint: "install Node 20.10 or later system-wide on the machine, or run bootstrap from Flotilla's Linux package for that architecture, which includes Node",
-        cause,
-      },
-    );
-  }
 }
 
 /**

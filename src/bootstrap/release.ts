@@ -1,9 +1,8 @@
-import { execFile } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { promisify } from "node:util";
+import { create } from "tar/create";
 import { FlotillaError } from "../util/error.ts";
 
 /** The bundled Flotilla that members run, which is the version of this program. */
@@ -31,7 +30,6 @@ const parts = [
   ...journald,
 ];
 const needed = ["package.json", "bin/flotillad", "dist/flotillad.js", "dist/flotillactl.js"];
-const packedBytesMax = 64 * 2 ** 20;
 const hashDigits = 12;
 
 /** The bundle that this program was started from. Throws "release-missing". */
@@ -51,12 +49,7 @@ export function findRelease(): Release {
   const present = parts.filter((part) => existsSync(join(root, part)));
   return {
     name: `${version}-${hashOf(root, present)}`,
-    pack: async () => {
-      // Otherwise the tar of macOS adds a ._NAME file for extended attributes.
-      const env = { ...process.env, COPYFILE_DISABLE: "1" };
-      const options = { cwd: root, env, encoding: "buffer" as const, maxBuffer: packedBytesMax };
-      return (await promisify(execFile)("tar", ["-cf", "-", ...present], options)).stdout;
-    },
+    pack: () => create({ cwd: root, sync: true, strict: true, portable: true }, present).concat(),
   };
 }
 

@@ -90,6 +90,7 @@ export function parseSurvey(
     node: facts.get("node"),
     /** Version of the Node that an earlier bootstrap installed: `v20.20.2`. */
     ownNode: facts.get("own-node"),
+    hasLibatomic: facts.has("libatomic"),
     /** The member to which its data directory belongs. */
     identity: parseIdentity(facts.get("identity"), at),
     /** Length of the member's log. A member with an empty log has never voted. */
@@ -239,6 +240,13 @@ async function checkMemberLogins(
 export interface Site extends Login {
   readonly facts: MachineFacts;
   readonly survey: Survey;
+}
+
+/** Looks again for a supported Node of the system, which a package may have brought. */
+export async function withCurrentNode(site: Site): Promise<Site> {
+  if (!isNodeEnough((await checkMachine(site.connection)).node)) return site;
+  const { node } = await surveyMachine(site.connection);
+  return { ...site, survey: { ...site.survey, node } };
 }
 
 /** A member's login to the machine, as `sshd -C` describes it. Its settings count, and may differ from the operator's. */

@@ -227,9 +227,17 @@ test("a machine that cannot run the application draws a warning", () => {
   assert.is(warningsOf(apt, "system debian 13", "podman (none)"), "");
   assert.is(warningsOf(apt, "system debian 12", "podman 6.0.1"), "");
   assert.match(warningsOf(apt, "system debian 12", "podman 4.3.1+ds1-8"), "debian 12 has 4.3");
-  assert.match(warningsOf(apt, "system ubuntu 24.04"), "needs Podman 5.4");
+  assert.is(warningsOf(apt, "system ubuntu 24.04"), "");
+  assert.match(warningsOf(apt, "system ubuntu 22.04"), "need Podman 4.9");
+  assert.match(warningsOf("package-manager dnf", "system rocky 9.4"), "does not include restic");
   assert.match(warningsOf(apt, "docker active"), "Docker is running");
   assert.match(warningsOf("system flatcar 4081"), "cannot install packages");
+});
+
+test("Podman 4 gets the packages for its networks", () => {
+  const on = (system: string) =>
+    packagesOn(composeApplication, parseDescription(`package-manager apt-get\nsystem ${system}`));
+  assert.equal(on("ubuntu 24.04"), [...on("debian 13"), "netavark", "iptables"]);
 });
 
 testUnless(missing("git"))("the password is new, private, and ignored by git", () => {

@@ -4,15 +4,14 @@ import type { MachineView } from "../../src/api/contract/machine.ts";
 import type { MemberView } from "../../src/api/contract/member.ts";
 import { parseClusterFile } from "../../src/bootstrap/cluster-file.ts";
 import { planEnrolment, planLease, strayNotes } from "../../src/bootstrap/enrolment.ts";
-import { hashOfText, ownNodeIn } from "../../src/bootstrap/member-files.ts";
+import { hashOfText } from "../../src/bootstrap/member-files.ts";
 import { type PreparedMember, planMembers, planStarts } from "../../src/bootstrap/membership.ts";
 import type { Quorum } from "../../src/bootstrap/plan.ts";
-import { type Planned, planMachines, reasonToBringNode } from "../../src/bootstrap/plan.ts";
+import { type Planned, planMachines } from "../../src/bootstrap/plan.ts";
 import type { Survey } from "../../src/bootstrap/survey.ts";
 import type { MachineFile } from "../../src/core/lease/machine-files.ts";
 import { parseHostKey } from "../../src/core/machine/ssh/host-key.ts";
 
-const ownNode = ownNodeIn("/usr/local");
 const platform = "Linux x86_64";
 const nothing: Survey = {
   prefix: "/usr/local",
@@ -46,11 +45,9 @@ const done: Survey = {
 };
 const prepare = (...machines: Planned[]): string[] => prepareWith(false, machines);
 const prepareWith = (isRotatingSshKeys: boolean, machines: readonly Planned[]): string[] =>
-  planMachines(
-    "harbour",
-    { release: "1.0-a", isRotatingSshKeys, node: { version: "v20.1.0", platform } },
-    machines,
-  ).map((step) => `${step.on}: ${step.what}`);
+  planMachines("harbour", { release: "1.0-a", isRotatingSshKeys }, machines).map(
+    (step) => `${step.on}: ${step.what}`,
+  );
 
 test("a blank member and a machine that only runs units", () => {
   assert.equal(
@@ -68,20 +65,6 @@ test("a blank member and a machine that only runs units", () => {
 
 test("nothing differs", () => {
   assert.equal(prepare({ name: "m1", survey: done, files }), []);
-  const provided = { ...done, node: ownNode, ownNode: "v20.1.0" };
-  assert.equal(prepare({ name: "m1", survey: provided, files }), []);
-  assert.equal(prepare({ name: "m1", survey: { ...provided, ownNode: "v20.0.0" }, files }), [
-    "m1: install Node v20.1.0 (no supported version found)",
-  ]);
-});
-
-test("a working Node is replaced only by a newer Node that can run there", () => {
-  const reason = (version: string, platform?: string) =>
-    reasonToBringNode({ version, platform }, { ...done, node: ownNode, ownNode: "v22.9.0" });
-  assert.is(reason("v22.10.0", platform), "upgrade from v22.9.0");
-  assert.is(reason("v20.20.0", platform), undefined);
-  assert.is(reason("v24.0.0", "Darwin arm64"), undefined);
-  assert.is(reason("v24.0.0"), undefined);
 });
 
 test("only what differs", () => {

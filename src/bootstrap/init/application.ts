@@ -1,4 +1,5 @@
 import { randomBytes } from "node:crypto";
+import { judgePodman } from "../podman.ts";
 import { epelHint } from "../restic.ts";
 import type { MachineProblem } from "../verdict.ts";
 import type { Description } from "./description.ts";
@@ -68,32 +69,32 @@ export const composeApplication: Application = {
   files: [],
   packages: { "apt-get": containerPackages, dnf: containerPackages },
   problemsOn: (machine) => [
-    ...(hasOldPodman(machine) ? [oldPodman(machine)] : []),
+    ...[judgePodman(podmanOn(machine) ?? "", machine.system) ?? []].flat(),
     ...(machine.runsDocker ? [docker] : []),
   ],
 };
 
-/** A new machine may have no package lists yet, so its release counts then. */
-function hasOldPodman({ podman, system }: Description): boolean {
-  if (podman === undefined) return /^(debian 1[0-2]|ubuntu 2[0-4]\.\d+)$/.test(system);
-  const [major = 0, minor = 0] = podman.split(".").map(Number);
-  return major < 5 || (major === 5 && minor < 4);
-}
+const packagedPodman: Readonly<Record<string, string>> = {
+  "debian 12": "4.3",
+  "ubuntu 22.04": "3.4",
+  "ubuntu 24.04": "4.9",
+};
 
-const oldPodman = ({ podman, system }: Description): MachineProblem => ({
-  message: `a Compose project needs Podman 5.4 or later, but ${system} has ${podman ?? "an earlier version"}`,
-  hint: "upgrade the machine before you apply the project; Debian 13 includes Podman 5.4",
-});
+/** A new machine may have no package lists yet, so its release counts then. */
+const podmanOn = ({ podman, system }: Description): string | undefined => podman ?? packagedPodman[system];
 
 const docker: MachineProblem = {
   message: "Docker is running, and its firewall rules would cut Podman's containers off",
   hint: "docs/guides/compose.md shows how to take over a project's data from Docker, and how to disable Docker",
 };
 
-export const packagesOn = (
-  { packages }: Application,
-  { packageManager = "" }: Description,
-): readonly string[] => packages[packageManager] ?? [];
+export function packagesOn({ packages }: Application, machine: Description): readonly string[] {
+  const listed = packages[machine.packageManager ?? ""] ?? [];
+  // The package of Podman 4 does not depend on these, but its networks need them.
+  return listed.includes("podman") && podmanOn(machine)?.startsWith("4.")
+    ? [...listed, "netavark", "iptables"]
+    : listed;
+}
 
 /** What the operator must do on a machine before the application can run there. */
 export function warningsOn(application: Application, machine: Description): MachineProblem[] {

@@ -1,6 +1,7 @@
 import { rejectionHint } from "../../core/machine/ssh/ssh.ts";
 import { type Login, withLogins } from "../login.ts";
-import { forEachMachine, type Run } from "../run.ts";
+import { createNodeInstaller } from "../node/installer.ts";
+import { forEachMachine, problemOfError, type Run } from "../run.ts";
 import { inspectMachines } from "../survey.ts";
 import { type Application, warningsOn } from "./application.ts";
 import { describeMachine } from "./description.ts";
@@ -54,6 +55,13 @@ export function inspectForDraft(given: Run, application: Application): Promise<D
           message: `the machine is already a member of a cluster (${survey.identity.cluster})`,
           hint: "uninstall that cluster first; if its files are lost, bootstrap --recover restores your access",
         });
+    const nodes = createNodeInstaller(run);
+    await forEachMachine(run, sites, (site) =>
+      nodes.check(site).catch((error) => {
+        run.signal.throwIfAborted();
+        report.warn(site.machine.name, problemOfError(error));
+      }),
+    );
     return report.failures.length > 0 ? undefined : drafted;
   });
 }

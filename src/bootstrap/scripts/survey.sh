@@ -6,6 +6,7 @@ say node "$(command -v node)"
 say prefix $prefix
 say platform "$(uname -sm)"
 say own-node "$(@OWN_NODE@ --version 2>/dev/null)"
+ldconfig -p 2>/dev/null | grep -qF libatomic.so.1 && echo libatomic
 say identity "$(cat @DATA_DIRECTORY@/identity.json 2>/dev/null)"
 [ -e @DATA_DIRECTORY@/log ] && say log-bytes "$(stat -c %s @DATA_DIRECTORY@/log)"
 [ -d @RELEASES@/current ] && [ -z "$(find $prefix/bin/flotillad $prefix/bin/flotillactl -empty 2>/dev/null)" ] &&

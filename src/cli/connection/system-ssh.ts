@@ -1,8 +1,9 @@
 import { type ChildProcess, spawn } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { homedir, tmpdir } from "node:os";
+import { rmSync, writeFileSync } from "node:fs";
+import { homedir } from "node:os";
 import { join } from "node:path";
 import { FlotillaError } from "../../util/error.ts";
+import { makeSocketDirectory } from "../../util/socket-directory.ts";
 import { defaultKeyPaths } from "../../util/ssh-keys.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
 import { onExit, usageError } from "../exit.ts";
@@ -35,7 +36,7 @@ export type Defaults = Readonly<Record<string, string>>;
 
 /** Makes a temporary directory, and removes it at the end of the command. */
 export function ownDirectory(): string {
-  const directory = mkdtempSync(join(tmpdir(), "flotilla-ssh-"));
+  const directory = makeSocketDirectory();
   onExit(() => rmSync(directory, { recursive: true, force: true }));
   return directory;
 }

@@ -15,9 +15,15 @@ const SILENCE_MS = 300_000;
 export const describeUrl = (url: string): string => withoutUrlCredentials(url).replace(/[?#].*/s, "");
 
 /** Saves the file at the URL, which should have the SHA-256 `hash`. @throws FlotillaError `artifact-download`, `interrupted` */
-export async function download(url: string, hash: string, path: string, signal: AbortSignal): Promise<void> {
+export async function download(
+  url: string,
+  hash: string,
+  path: string,
+  signal: AbortSignal,
+  silenceMs = SILENCE_MS,
+): Promise<void> {
   try {
-    const response = await get(new URL(url), signal);
+    const response = await get(new URL(url), signal, silenceMs);
     await pipeline(response, createWriteStream(path));
     // Some servers call a .tar.gz file encoded. Others do encode a file, although the request forbids it.
     const encoding = response.headers["content-encoding"] ?? "";
@@ -42,7 +48,7 @@ export async function download(url: string, hash: string, path: string, signal: 
 }
 
 /** fetch() would refuse a URL with a password, and always decode the body. Only the first URL's origin gets the password. */
-async function get(first: URL, signal: AbortSignal): Promise<http.IncomingMessage> {
+async function get(first: URL, signal: AbortSignal, silenceMs: number): Promise<http.IncomingMessage> {
   const hasLogin = first.username + first.password !== "";
   const login = `${decode(first.username)}:${decode(first.password)}`;
   let url = new URL(first);
@@ -50,7 +56,7 @@ async function get(first: URL, signal: AbortSignal): Promise<http.IncomingMessag
     [url.username, url.password] = ["", ""];
     const options = {
       signal,
-      timeout: SILENCE_MS,
+      timeout: silenceMs,
       auth: hasLogin && url.origin === first.origin ? login : undefined,
       headers: { accept: "*/*", "accept-encoding": "identity", "user-agent": "flotillactl" },
     };
@@ -58,7 +64,7 @@ async function get(first: URL, signal: AbortSignal): Promise<http.IncomingMessag
       const request = (url.protocol === "https:" ? https : http)
         .get(url, options, resolve)
         .on("error", reject);
-      request.on("timeout", () => request.destroy(new Error(`no response within ${SILENCE_MS / 1000} s`)));
+      request.on("timeout", () => request.destroy(new Error(`no response within ${silenceMs / 1000} s`)));
     });
     const { statusCode = 0, headers } = response;
     if (statusCode >= 200 && statusCode < 300) return response;

@@ -1,0 +1,110 @@
+import { createHash } from "node:crypto";
+import { promisify } from "node:util";
+import { gzip } from "node:zlib";
+import { describeError, FlotillaError } from "../../util/error.ts";
+import { shellScript } from "../../util/shell-script.ts";
+import { ownNodeIn } from "../member-files.ts";
+import { forEachMachine, problemOfError, type Run } from "../run.ts";
+import { runStep } from "../run-steps.ts";
+import { type Site, withCurrentNode } from "../survey.ts";
+import { availableNodes, fetchNode, installNodeHint, readNode } from "./binary.ts";
+import { chooseNode, type NodeChoice, type NodeSource } from "./choice.ts";
+
+/** Enough for some 40 MB over a slow connection. */
+const UPLOAD_LIMIT_MS = 600_000;
+
+/** Supplies Node to the members that lack it. */
+export interface NodeInstaller {
+  /** Makes sure that this host has the Node that a machine needs, and changes no machine. Rejects with "node-unavailable". */
+  check(site: Site): Promise<void>;
+  /** Decides once the packages are installed. A member that can get no Node is reported and left out. */
+  plan(sites: readonly Site[]): Promise<(Site & { readonly node: NodeChoice | undefined })[]>;
+  /** Rejects with "node-unfit" or "node-unavailable". */
+  install(site: Site, choice: NodeChoice): Promise<void>;
+}
+
+function oncePerSource<Result>(work: (source: NodeSource) => Promise<Result>): typeof work {
+  const results = new Map<NodeSource, Promise<Result>>();
+  return (source) => {
+    const result = results.get(source) ?? work(source);
+    results.set(source, result);
+    return result;
+  };
+}
+
+export function createNodeInstaller(
+  run: Run,
+  available: readonly NodeSource[] = availableNodes(),
+): NodeInstaller {
+  const fetch = oncePerSource((source) => fetchNode(run, source));
+  const pack = oncePerSource(async (source) => {
+    const program = await readNode(source, await fetch(source));
+    const sha256 = createHash("sha256").update(program).digest("hex");
+    return { sha256, stdin: await promisify(gzip)(program, { level: 1 }) };
+  });
+
+  const mayGetPackage = ({ machine, survey }: Site): boolean =>
+    survey.node === ownNodeIn(survey.prefix) &&
+    [...run.file.packages, ...machine.packages].some((name) => /^(nodejs|npm)/.test(name));
+
+  /** `isFinal`: no package will bring a Node any more. */
+  const obtain = async ({ machine, survey }: Site, isFinal: boolean): Promise<NodeChoice | undefined> => {
+    const choice = chooseNode(available, survey);
+    if (!choice) return undefined;
+    try {
+      const [first] = choice.sources;
+      if (!first)
+        throw new FlotillaError("node-unavailable", `bootstrap has no Node for ${survey.platform}`, {
+          hint: installNodeHint,
+        });
+      await fetch(first);
+      return choice;
+    } catch (error) {
+      run.signal.throwIfAborted();
+      if (isFinal && !choice.replaces) throw error;
+      const { message, hint } = problemOfError(error);
+      const outcome = choice.replaces
+        ? `the member keeps Node ${choice.replaces}`
+        : "the package nodejs must be 20.10 or later";
+      run.report.warn(machine.name, { message: `${outcome}: ${message}`, hint });
+      return undefined;
+    }
+  };
+
+  return {
+    check: async (site) => {
+      if (!mayGetPackage(site)) await obtain(site, true);
+    },
+    plan: (sites) =>
+      forEachMachine(run, sites, async (before) => {
+        if (!mayGetPackage(before)) return { ...before, node: await obtain(before, true) };
+        const site = await withCurrentNode(before);
+        return { ...site, node: await obtain(site, !run.isDry) };
+      }),
+    install: async ({ connection, machine, survey }, { sources, replaces }) => {
+      const script = shellScript("bootstrap/scripts/install-node.sh");
+      for (const [index, source] of sources.entries()) {
+        const { sha256, stdin } = await pack(source);
+        try {
+          await runStep(connection, script, [ownNodeIn(survey.prefix), sha256], {
+            stdin,
+            limitMs: UPLOAD_LIMIT_MS,
+          });
+          return;
+        } catch (cause) {
+          const message = `cannot install Node ${source.version}`;
+          const instead = sources[index + 1]?.version ?? replaces;
+          if (!instead)
+            throw new FlotillaError("node-unfit", message, {
+              at: connection.at,
+              hint: installNodeHint,
+              cause,
+            });
+          run.report.warn(machine.name, {
+            message: `${message}, so ${instead} is used: ${describeError(cause)}`,
+          });
+        }
+      }
+    },
+  };
+}
