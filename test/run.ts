@@ -27,7 +27,7 @@ if (tier === undefined) {
   process.exit(2);
 }
 const isPlain = tier === tiers["plain"];
-const maySkip = options.tier === "plain" && process.env["FLOTILLA_REQUIRE_RIG"] !== "1";
+const maySkip = ["plain", "client"].includes(options.tier) && process.env["FLOTILLA_REQUIRE_RIG"] !== "1";
 
 interface Result extends Outcome {
   readonly name: string;

@@ -13,6 +13,18 @@ export const slowFiles = inFolder(
   "cli/transcript daemon/alone install page/browser tools/demo/demo tools/help",
 );
 
+/** The beginnings of the paths of the client's tests, which also run on macOS. */
+export const clientPaths = [
+  "test/cli/",
+  "test/features/apply/commands/",
+  "test/features/containers/commands/",
+  "test/features/containers/decisions/",
+  ...inFolder("test/bootstrap", "authority cluster-file node plan release"),
+];
+
+/** These tests of the client use /proc or util-linux themselves. */
+export const linuxClientFiles = inFolder("test/cli", "machine-names shells socket-owner ssh");
+
 /**
  * The rig tests of `just ci`. With the short walk of the soak, which has a standby, they cover every main feature. Long files come
  * first, so that parallel rigs end together.

@@ -1,6 +1,14 @@
 import { readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
-import { ciRigFiles, sharingFiles, slowFiles, solitaryFiles, uncompiledFiles } from "../tiers.ts";
+import {
+  ciRigFiles,
+  clientPaths,
+  linuxClientFiles,
+  sharingFiles,
+  slowFiles,
+  solitaryFiles,
+  uncompiledFiles,
+} from "../tiers.ts";
 import { compiledPath, filesBelow } from "./compile.ts";
 import type { Job } from "./job.ts";
 import { uncheckedScripts } from "./unchecked-scripts.ts";
@@ -83,6 +91,14 @@ export const stagesMatching = (filters: readonly string[]): Stage[] =>
   fileStages(testFiles.filter((file) => filters.some((filter) => file.includes(filter))));
 
 export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; stages(): Stage[] }>> = {
+  client: {
+    stages: () =>
+      fileStages(
+        filesOf.plain.filter(
+          (file) => clientPaths.some((path) => file.startsWith(path)) && !linuxClientFiles.includes(file),
+        ),
+      ),
+  },
   plain: {
     budgetMinutes: 5,
     stages: () => [
