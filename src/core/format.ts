@@ -44,6 +44,7 @@ export const introducedIn = {
   "dry-run": 11,
   "pinned-images": 11,
   "project-storage": 12,
+  "machine-platforms": 12,
   "apply-admission": 12,
   "replica-checks": 12,
   "earlier-definitions": 12,

@@ -8,9 +8,10 @@ import type { Leader } from "../../core/leader/leader.ts";
 import { overSsh } from "../../core/machine/ssh/ssh.ts";
 import { attachmentBytesMax, attachmentsMax } from "../../core/unit/attachment.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
-import { inKnownOrder } from "./decisions/order.ts";
+import { equivalentText, inKnownOrder } from "./decisions/order.ts";
 import { isQuadlet, parseGenerated, type QuadletFile, serviceOf, unitOfGenerated } from "./options.ts";
 import { imageRoute, pullPolicyRoutes } from "./routes/image.ts";
+import { platformsRoute } from "./routes/platforms.ts";
 import { storageRoute } from "./routes/storage.ts";
 import { type InspectedPath, inspectPaths } from "./scripts/inspect-paths.ts";
 import { type Generation, generateQuadlets } from "./scripts.ts";
@@ -51,6 +52,7 @@ const routes = [
   imageRoute,
   ...pullPolicyRoutes,
   storageRoute,
+  platformsRoute,
 ];
 
 const machineRequests = (to: ConnectOptionsOf) => ({
@@ -63,7 +65,9 @@ const machineRequests = (to: ConnectOptionsOf) => ({
     );
     const units = answer.units.map((unit) => ({
       ...unit,
-      text: inKnownOrder(unit, view.catalog.get(unit.name)),
+      text:
+        equivalentText(unit, files, view.catalog.get(unit.name)) ??
+        inKnownOrder(unit, view.catalog.get(unit.name)),
     }));
     return { ...answer, units };
   },
@@ -104,7 +108,7 @@ export async function generateOn(
     {
       hint: isUnknown
         ? "not every machine answered, so podman may be installed; check flotillactl cluster status, and try again"
-        : "install podman 4.4 or newer (5.0 for drop-ins) on the machines that will run the unit, or submit a service file",
+        : "install podman 4.4 or newer (4.9 for Compose, 5.0 for drop-ins) on the machines that will run the unit, or submit a service file",
     },
   );
 }

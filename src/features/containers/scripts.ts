@@ -4,6 +4,7 @@ import type { Connection } from "../../core/machine/ssh/ssh.ts";
 import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { shellScript } from "../../util/shell-script.ts";
+import { withPodmanFlags, withQuadletKeys } from "./decisions/podman-flags.ts";
 import { parseGenerated, type QuadletFile, serviceOf } from "./options.ts";
 import { withBridges } from "./scripts/bridges.ts";
 import { withCurrentWait } from "./scripts/earlier-waits.ts";
@@ -51,11 +52,12 @@ export async function generateQuadlets(
   connection: Connection,
   files: readonly QuadletFile[],
 ): Promise<Generation | undefined> {
+  const adapted = withPodmanFlags(files, await readVersion(connection));
   const dropIn = files.find(({ name }) => name.includes("/"));
   const { exitCode, stdout, stderr } = await runScript(connection, {
     shell: "sh",
     text: script,
-    stdin: packFiles(dropIn ? [...files, ...probe] : files),
+    stdin: packFiles(dropIn ? [...adapted.files, ...probe] : adapted.files),
     limitMs: LIMIT_MS,
   });
   if (exitCode === NO_GENERATOR) return undefined;
@@ -73,7 +75,8 @@ export async function generateQuadlets(
       line.replace(/^quadlet-generator\[\d+\]: (Warning: )?/, "").replaceAll(`${directory}/`, ""),
     )
     .filter((line) => line !== "" && !/^(Loading source|writing|Starting quadlet)/.test(line));
-  if (exitCode === 0 && end > 0) return { directory, output: stdout.slice(end + 1), messages };
+  if (exitCode === 0 && end > 0)
+    return { directory, output: withQuadletKeys(stdout.slice(end + 1), adapted), messages };
   throw new FlotillaError(
     "quadlet-invalid",
     `Podman's Quadlet generator rejected the file: ${messages.join("; ") || `exit status ${exitCode}`}`,
@@ -81,7 +84,28 @@ export async function generateQuadlets(
   );
 }
 
-const operations = (bind: BindOperation) => ({ maintainFirewall: bind(maintainFirewall, 1) });
+/** Undefined if there is no generator, or it does not tell. */
+async function readVersion(connection: Connection): Promise<string | undefined> {
+  const { stdout } = await runScript(connection, {
+    shell: "sh",
+    text: script,
+    args: ["version"],
+    limitMs: LIMIT_MS,
+  });
+  return /^\d+\.\d+/.exec(stdout)?.[0];
+}
+
+/** Podman is asked, because a 32-bit system may have a 64-bit kernel. Undefined if it is missing or fails. */
+async function readPlatform(connection: Connection): Promise<string | undefined> {
+  const text = "podman version --format '{{.Client.OsArch}}'";
+  const { stdout } = await runScript(connection, { shell: "sh", text, limitMs: LIMIT_MS });
+  return /^linux\/\w+$/m.exec(stdout)?.[0];
+}
+
+const operations = (bind: BindOperation) => ({
+  maintainFirewall: bind(maintainFirewall, 1),
+  readPlatform: bind(readPlatform, 1),
+});
 
 declare module "../../core/machine/link.ts" {
   interface MachineOperations extends ReturnType<typeof operations> {}

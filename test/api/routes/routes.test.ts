@@ -18,6 +18,7 @@ operate  POST   /v1/status
 operate  GET    /v1/journal
 operate  POST   /v1/quadlet
 operate  POST   /v1/images
+operate  POST   /v1/platforms
 read     GET    /v1/pull-policy
 admin    POST   /v1/pull-policy
 operate  POST   /v1/restore-points

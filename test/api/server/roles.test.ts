@@ -69,6 +69,7 @@ const access = {
     "POST /v1/images",
     "POST /v1/machines/:id/drain",
     "POST /v1/move",
+    "POST /v1/platforms",
     "POST /v1/projects/:name/storage",
     "POST /v1/quadlet",
     "POST /v1/reboots",

@@ -213,6 +213,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
       ports.map((port) => ({ port, address: "00000000", isLoopback: false, holders: [] })),
     tryPort: async () => undefined,
     maintainFirewall: async () => undefined,
+    readPlatform: async () => "linux/amd64",
     inspectPool: async () => undefined,
     mountUsers: async () => [...users],
     askResolver: async () => parseResolver(""),

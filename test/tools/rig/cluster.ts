@@ -142,7 +142,7 @@ export async function setLeading(cluster: Cluster, machine: Machine, isLeading: 
   return true;
 }
 
-function clusterFile(rig: Rig, metadata: Readonly<Record<string, string>>, top: string): string {
+export function clusterFile(rig: Rig, metadata: Readonly<Record<string, string>>, top: string): string {
   const more = Object.entries(metadata).map(([key, value]) => `, ${key} = "${value}"`);
   const members = new Set(membersOf(rig).map(({ name }) => name));
   const machines = rig.machines.map(

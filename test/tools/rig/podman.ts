@@ -17,7 +17,7 @@ default_ulimits = ["nofile=1024:1024", "nproc=4096:4096"]
 `;
 
 /**
- * Boots Debian 13 machines that can run containers once an engine is installed. A container engine cannot keep its layers on an
+ * Boots machines, by default with Debian 13, that can run containers once an engine is installed. A container engine cannot keep its layers on an
  * overlay, as a machine's root is, so each of `directories` is directly on the machine's disk.
  */
 export async function openContainerRig(
@@ -28,7 +28,7 @@ export async function openContainerRig(
     `${rigDirectory(options.name)}/m${index + 1}/fs/direct${path}`;
   const rig = await openRig({
     ...options,
-    releases: ["trixie"],
+    releases: options.releases ?? ["trixie"],
     // Quadlet needs it.
     hasCgroupV2: true,
     isOff: true,

@@ -79,7 +79,7 @@ export async function readComposeTree(
   );
   if (survey || pulledImages.length > 0)
     conversion = convertIn(directory, file, boundary, { ...cluster, survey, pulledImages });
-  const staged = await stageProject(directory, conversion, present, signal);
+  const staged = await stageProject(directory, conversion, present, { client, signal });
   const listStaged = (): string[] =>
     readdirSync(staged.directory).map((name) => join(staged.directory, name));
   const isStaged = (path: string): boolean => path.startsWith(`${staged.directory}/`);

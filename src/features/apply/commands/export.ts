@@ -22,6 +22,7 @@ import { parseUnitName } from "../../../core/unit/name.ts";
 import { isPart, parseUnit } from "../../../core/unit/unit.ts";
 import { renameDurably, syncPath } from "../../../util/durable-file.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import { expectDistinctFiles } from "../../../util/file-identity.ts";
 import { checksumOf, expectChecksum } from "../../artifacts/commands/checksum.ts";
 import { artifactOf, bundlesOf, checksumFile, exportedPathOf, filesOf } from "../../artifacts/options.ts";
 import { settingsName } from "./directory.ts";
@@ -46,6 +47,10 @@ async function exportCluster(directory: string, options: Options, command: Comma
   try {
     const downloaded = new Map<string, string>();
     for (const file of files) await write(client, join(partial, file.path), file, downloaded);
+    expectDistinctFiles(
+      partial,
+      files.map(({ path }) => path),
+    );
     for (const path of readdirSync(partial, { recursive: true, encoding: "utf8" }))
       syncPath(join(partial, path));
     renameDurably(partial, directory);

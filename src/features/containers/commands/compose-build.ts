@@ -1,21 +1,109 @@
 import { spawn } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
+import type { Client } from "../../../api/client/client.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
 import { showProgress } from "../../../cli/output/terminal.ts";
+import type { Session } from "../../../cli/session.ts";
+import { supports } from "../../../core/format.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import type { Conversion } from "../decisions/compose/convert.ts";
+import type { Finding } from "../decisions/compose/findings.ts";
 import type { Build } from "../decisions/compose/images.ts";
+import { choosePlatform, constraintsIn, type MachinePlatform } from "../decisions/compose/platform.ts";
 
-/** In Podman's own format, an image would lose its HEALTHCHECK and SHELL. */
-const engines = { podman: ["build", "--format=docker"], docker: ["build"] };
+interface Engine {
+  readonly program: string;
+  readonly build: readonly string[];
+  /** Prints the platform for which it builds by default, and fails if its daemon or virtual machine is stopped. */
+  readonly probe: readonly string[];
+}
+
+const engines: readonly Engine[] = [
+  // In Podman's own format, an image would lose its HEALTHCHECK and SHELL.
+  {
+    program: "podman",
+    build: ["build", "--format=docker"],
+    probe: ["info", "--format={{.Host.OS}}/{{.Host.Arch}}"],
+  },
+  { program: "docker", build: ["build"], probe: ["version", "--format={{.Server.Os}}/{{.Server.Arch}}"] },
+];
+
+interface Directories {
+  /** That of the project. */
+  readonly directory: string;
+  readonly scratch: string;
+}
 
 /** The end of the output that an error shows, in characters. */
 const OUTPUT_MAX = 4_000;
 
-/** Builds an image with Podman, or else with Docker. `scratch` is a temporary directory. @throws FlotillaError `compose-build` */
-export async function buildImage(
+/** Builds a project's images for its machines, and returns warnings. @throws FlotillaError `compose-build` */
+export async function buildImages(
+  { client, signal }: Pick<Session, "client" | "signal">,
+  conversion: Conversion,
+  known: readonly UnitView[],
+  directories: Directories,
+): Promise<Finding[]> {
+  const { name, builds } = conversion;
+  const [first] = builds;
+  if (!first) return [];
+  const { engine, native } = await findEngine(first, signal);
+  const open = builds.filter(({ options }) => !options.some((option) => option.startsWith("--platform=")));
+  const home = known.find((unit) => unit.name === `${name}.service`)?.machine?.id;
+  const { platform, warning } = choosePlatform(
+    open.length > 0 ? await askPlatforms(client, conversion) : [],
+    home,
+  );
+  // A needless option could change the image's ID, and so restart an unchanged service.
+  const added = platform === undefined || platform === native ? [] : [`--platform=${platform}`];
+  for (const build of builds) {
+    const options = [...build.options, ...(open.includes(build) ? added : [])];
+    await buildImage(engine, { ...build, options }, directories, signal);
+  }
+  return warning ? [{ kind: "warning", at: first.at, message: warning }] : [];
+}
+
+/** The machines that may run the project. None are known while a member runs an earlier release. */
+async function askPlatforms(
+  client: Client,
+  { name, files }: Conversion,
+): Promise<readonly MachinePlatform[]> {
+  const format = (await client.call("GET /v1/version")).formats?.inForce ?? 0;
+  if (!supports({ format }, "machine-platforms")) return [];
+  const group = files.find((file) => file.name === `${name}.service`)?.text ?? "";
+  return (await client.call("POST /v1/platforms", { body: constraintsIn(group), heldMs: 60_000 })).machines;
+}
+
+async function findEngine(
+  { image, at }: Build,
+  signal: AbortSignal,
+): Promise<{ readonly engine: Engine; readonly native: string | undefined }> {
+  const reasons: string[] = [];
+  for (const engine of engines) {
+    const result = await run(engine.program, engine.probe, signal);
+    const configured = engine.program === "docker" && process.env["DOCKER_DEFAULT_PLATFORM"];
+    if (result?.isGood) return { engine, native: configured || /^\w+\/\w+$/m.exec(result.output)?.[0] };
+    const lines = result?.output.split("\n").filter((line) => /\w/.test(line));
+    if (lines) reasons.push(`${engine.program} does not answer: ${lines.at(-1) ?? "it failed"}`);
+  }
+  throw new FlotillaError(
+    "compose-build",
+    `cannot build ${image}: ${reasons.join("; ") || "this host has neither Podman nor Docker"}`,
+    {
+      at,
+      hint:
+        reasons.length > 0
+          ? "nothing was changed; start Docker, or run podman machine start"
+          : "install one of them, or replace build with an image from a registry",
+    },
+  );
+}
+
+async function buildImage(
+  { program, build }: Engine,
   { image, at, context, otherContexts, secrets, dockerfile, inline, options }: Build,
-  directory: string,
-  scratch: string,
+  { directory, scratch }: Directories,
   signal: AbortSignal,
 ): Promise<void> {
   const file =
@@ -29,27 +117,16 @@ export async function buildImage(
     ...[...secrets].map(([id, path]) => `--secret=id=${id},src=${resolve(directory, path)}`),
     resolve(directory, context),
   ];
-  try {
-    for (const [engine, command] of Object.entries(engines)) {
-      showProgress(`building ${image}`);
-      const result = await run(engine, [...command, ...words], signal);
-      if (result?.isGood) return;
-      if (result)
-        throw new FlotillaError(
-          "compose-build",
-          `${engine} cannot build ${image}:\n${result.output.trimEnd()}`,
-          {
-            at,
-            hint: "nothing was changed",
-          },
-        );
-    }
-  } finally {
-    showProgress(undefined);
-  }
-  throw new FlotillaError("compose-build", `cannot build ${image}: this host has neither Podman nor Docker`, {
+  showProgress(`building ${image}`);
+  const result = await run(program, [...build, ...words], signal).finally(() => showProgress(undefined));
+  if (result?.isGood) return;
+  const output = result?.output.trimEnd() ?? "";
+  const remedy = /exec format error/i.test(output)
+    ? "; a build for another processor needs emulation, such as the package qemu-user-static"
+    : "";
+  throw new FlotillaError("compose-build", `${program} cannot build ${image}:\n${output}`, {
     at,
-    hint: "install one of them, or replace build with an image from a registry",
+    hint: `nothing was changed${remedy}`,
   });
 }
 

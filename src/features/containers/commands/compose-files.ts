@@ -13,6 +13,7 @@ import { basename, isAbsolute, join, resolve } from "node:path";
 import { Header } from "tar/header";
 import { Pax } from "tar/pax";
 import { FlotillaError } from "../../../util/error.ts";
+import { identityOf } from "../../../util/file-identity.ts";
 import { readBytes } from "../../../util/text-file.ts";
 import { type Conversion, convertProject } from "../decisions/compose/convert.ts";
 import type { Finding } from "../decisions/compose/findings.ts";
@@ -122,6 +123,8 @@ export interface Listing {
 }
 
 const BYTES_MAX = 2 ** 30;
+/** The Finder of macOS rewrites .DS_Store when it shows a directory, which must not restart a container. */
+const neverShipped = [".git", ".DS_Store"];
 
 /** Lists the files of a project's archives. An artifact is readable by every user of a machine, so it gets no private file. */
 export function listArchives(
@@ -129,7 +132,7 @@ export function listArchives(
   { archives, builds, sources }: Conversion,
 ): { readonly listings: Listing[]; readonly findings: Finding[] } {
   const findings = builds.flatMap(({ context, at }) => findResolver(pathIn(directory, context), at));
-  const secrets = new Set([...sources].map((path) => resolve(directory, path)));
+  const secrets = new Set([...sources].flatMap((path) => identityOf(resolve(directory, path)) ?? []));
   const list = ({ name, path, at, placeholders: emptied }: Archive["members"][number]): Packed[] => {
     const root = pathIn(directory, path);
     const entries: Packed[] = [];
@@ -153,13 +156,13 @@ export function listArchives(
         throw new Error(`it has more than ${ENTRIES_MAX} files or 1 GiB`);
       entries.push({ name, path, type, size, mode: stats.mode & 0o100 ? 0o755 : 0o644 });
       for (const child of type === "Directory" ? readdirSync(path).sort() : []) {
-        if (secrets.has(resolve(path, child)) || isStateDirectory(join(path, child)))
+        if (secrets.has(identityOf(join(path, child)) ?? "") || isStateDirectory(join(path, child)))
           findings.push({
             kind: "warning",
             at,
             message: `${join(path, child)} is not shipped, because it may contain passwords`,
           });
-        else if (child !== ".git") visit(`${name}/${child}`, join(path, child), isPrivate);
+        else if (!neverShipped.includes(child)) visit(`${name}/${child}`, join(path, child), isPrivate);
       }
     };
     try {

@@ -6,6 +6,7 @@ import { print, printLines, tell } from "../../../cli/output/terminal.ts";
 import { readText } from "../../../cli/units/local-unit.ts";
 import { renameDurably } from "../../../util/durable-file.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import { expectDistinctFiles } from "../../../util/file-identity.ts";
 import { checksumOf } from "../../artifacts/commands/checksum.ts";
 import type { Conversion } from "../decisions/compose/convert.ts";
 import { header, type OutputFile } from "../decisions/compose/unit.ts";
@@ -69,6 +70,10 @@ export async function renderCompose(path: string, { output, diff }: Options): Pr
     const isSame = (await checksumOf(join(output, listing.name))) === checksumOfArchive(listing);
     deliver(listing.name, isSame, [], (to) => writeArchive(listing, to));
   }
+  expectDistinctFiles(
+    output,
+    conversion.files.map(({ name }) => name),
+  );
   await warnOfFormerUnits(conversion, output);
   const group = `${quadletDirectory}/${conversion.name}.service`;
   if (!diff)

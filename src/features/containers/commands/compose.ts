@@ -3,13 +3,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { onExit } from "../../../cli/exit.ts";
+import type { Session } from "../../../cli/session.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import { expectDistinctFiles } from "../../../util/file-identity.ts";
 import { judgeChange } from "../decisions/compose/changes.ts";
 import type { Conversion } from "../decisions/compose/convert.ts";
 import type { Finding } from "../decisions/compose/findings.ts";
 import { projectOf } from "../options/compose.ts";
 import { findKeysInContext, findKeysInOtherContexts } from "./cluster-keys.ts";
-import { buildImage } from "./compose-build.ts";
+import { buildImages } from "./compose-build.ts";
 import { listArchives, refuseFindings, writeArchive } from "./compose-files.ts";
 
 export { convertIn } from "./compose-files.ts";
@@ -27,7 +29,7 @@ export async function stageProject(
   directory: string,
   conversion: Conversion,
   known: readonly UnitView[],
-  signal: AbortSignal,
+  { client, signal }: Pick<Session, "client" | "signal">,
 ): Promise<StagedProject> {
   const { listings, findings: ofArchives } = listArchives(directory, conversion);
   const ofBuilds = conversion.builds.flatMap((build) => [
@@ -47,11 +49,22 @@ export async function stageProject(
   const staged = mkdtempSync(join(tmpdir(), "flotilla-compose-"));
   onExit(() => rmSync(staged, { recursive: true, force: true }));
   // The secrets are written last, so that a build that is killed leaves none behind.
-  for (const build of conversion.builds) await buildImage(build, directory, staged, signal);
+  const ofPlatforms = await buildImages({ client, signal }, conversion, known, {
+    directory,
+    scratch: staged,
+  });
   for (const listing of listings) writeArchive(listing, join(staged, listing.name));
   const write = ({ files }: Conversion, warnings: readonly Finding[]): StagedProject => {
     for (const { name, text } of files) writeFileSync(join(staged, name), text, { mode: 0o600 });
-    return { directory: staged, warnings, revise: (next) => write(next, judge(next)) };
+    expectDistinctFiles(
+      staged,
+      files.map(({ name }) => name),
+    );
+    return {
+      directory: staged,
+      warnings: [...warnings, ...ofPlatforms],
+      revise: (next) => write(next, judge(next)),
+    };
   };
   return write(conversion, findings);
 }

@@ -67,6 +67,10 @@ function findImage(
 /** The script in an installed image that loads it into Podman, and removes it from there. */
 const loaderName = "podman.sh";
 
+/** Somebody may have pruned the image since it was installed. */
+const loadingLine = (image: PinnedImage): string =>
+  `ExecStartPre=-/bin/sh ${artifactPath(bundleOf(image))}/${loaderName} load\n`;
+
 /** The text of a service for which `wantedImageOf` has a result, changed so that it runs exactly this image. */
 export function withPin(text: string, image: PinnedImage): string {
   const { reference, id, layers, volumes = [] } = image;
@@ -76,10 +80,8 @@ export function withPin(text: string, image: PinnedImage): string {
   const isFilling = ({ text }: Entry): boolean =>
     /^ExecStartPre=\S+ \S+\.prepare\.sh /.test(text) && text.includes(` --image=${reference} `);
   const firstUse = file.entries.find((entry) => isFilling(entry) || entry.line === place?.line);
-  // Somebody may have pruned the image since it was installed.
-  const loading = `ExecStartPre=-/bin/sh ${artifactPath(bundleOf(image))}/${loaderName} load\n`;
   const entries = file.entries.map((entry) => {
-    const load = entry === firstUse ? loading : "";
+    const load = entry === firstUse ? loadingLine(image) : "";
     if (isFilling(entry))
       return {
         ...entry,
@@ -94,6 +96,16 @@ export function withPin(text: string, image: PinnedImage): string {
   const value = [reference, ...[id, ...layers].map((hash) => `sha256:${hash}`), ...paths].join(" \\\n  ");
   const head = section === "[X-Flotilla]" ? "" : "\n[X-Flotilla]\n";
   return `${serializeUnitFile({ ...file, entries }).trimEnd()}\n${head}PinnedImage=${value}\n`;
+}
+
+/** The inverse of `withPin`, for a generated service. */
+export function withoutPin({ text, flotilla: { image } }: Unit): string {
+  if (!image) return text;
+  return text
+    .replace(loadingLine(image), "")
+    .replace(` --image=sha256:${image.id} `, ` --image=${image.reference} `)
+    .replace(`--pull=never sha256:${image.id}`, image.reference)
+    .replace(/^PinnedImage=(.*\\\n)*.*\n/m, "");
 }
 
 /** The registry credentials of a unit: a secret in the format of containers-auth.json(5). */

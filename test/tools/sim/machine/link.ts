@@ -117,6 +117,7 @@ export async function connectSimulated(
       findListeners: async () => [],
       tryPort: async () => undefined,
       maintainFirewall: async () => undefined,
+      readPlatform: async () => "linux/amd64",
       findEscapes: async () => [],
       measureData: async () => "",
       inspectPool: async () => undefined,

@@ -49,6 +49,10 @@ export const phrases: readonly (readonly [RegExp, string])[] = [
     /only one unit can hold an address; .*/g,
     "choose another x-flotilla.address, or share a proxy with x-flotilla.routes",
   ],
+  [
+    /use a build for that processor/g,
+    "use an image for that processor, set the service's platform if the machine can emulate it",
+  ],
   [/in the secret file/g, "in restic.env"],
   [/ in \[X-(Fleet|Flotilla)\]/g, ""],
 ];

@@ -66,7 +66,7 @@ export const keys = {
         "entitlements extra_hosts isolation privileged shm_size ssh ulimits",
         "if the build needs it, build the image yourself, and name it in image",
       ),
-      platforms: "the image is built for the service's platform",
+      platforms: "the image is built for the service's platform, or else for the machines",
       tags: "the image is named after the project and the service",
     },
   },

@@ -1,0 +1,74 @@
+import { readFileSync, writeFileSync } from "node:fs";
+import * as assert from "uvu/assert";
+import { withComposeKeys } from "../../../../src/features/containers/decisions/compose/hints.ts";
+import { choosePlatform } from "../../../../src/features/containers/decisions/compose/platform.ts";
+import { workspaceSuite } from "../../../cli/workspace.ts";
+import { fakeGenerator } from "./generator.ts";
+
+const test = workspaceSuite("builds of a Compose project");
+const stopped = "echo Cannot connect >&2; exit 125";
+const on = (processor: string): string => `[ $1 = build ] || echo linux/${processor}`;
+
+test.before.each((context) => {
+  fakeGenerator(context);
+  const { write, place, run } = context;
+  /** Applies a project with imitations of the engines, and returns the output with their command lines. */
+  context.apply = async (status: number, engines: Record<string, string>, service = "", top = "") => {
+    write({
+      calls: "",
+      "shop/Dockerfile": "FROM scratch",
+      "shop/compose.yaml": `services: { web: { build: ., ${service} } }\n${top}`,
+    });
+    for (const [name, body] of Object.entries(engines))
+      writeFileSync(place(`bin/${name}`), `#!/bin/sh\necho ${name} "$@" >>calls\n${body}\n`, { mode: 0o755 });
+    process.env["PATH"] = place("bin");
+    return (await run(status, "apply shop")) + readFileSync(place("calls"), "utf8");
+  };
+});
+
+test("Docker builds for the machines if Podman's virtual machine is stopped", async ({ apply }) => {
+  assert.match(
+    await apply(0, { podman: stopped, docker: on("arm64") }),
+    /^docker build .*--platform=linux\/amd64 /m,
+  );
+});
+
+test("a native build and an explicit platform stay as they are", async ({ apply }) => {
+  assert.match(await apply(0, { podman: on("amd64") }), /^podman build (?!.*--platform)/m);
+  assert.equal(
+    (await apply(0, { podman: on("arm64") }, "platform: linux/386")).match(/--platform\S+(?= \/)/g),
+    ["--platform=linux/386"],
+  );
+});
+
+test("stopped engines, missing emulation and a foreign image have remedies", async ({ apply }) => {
+  assert.match(
+    await apply(1, { podman: stopped, docker: stopped }),
+    /docker does not answer: Cannot connect.*podman machine start/s,
+  );
+  assert.match(await apply(1, { podman: "[ $1 != build ] || ! echo Exec format error" }), "qemu-user-static");
+  assert.match(withComposeKeys("use a build for that processor"), "platform");
+});
+
+test("only the machines that may run the project count", async ({ apply, cluster }) => {
+  cluster.leader.controllers.get("m2").link.readPlatform = async () => "linux/arm64";
+  cluster.replica.state.machines.get("m2").metadata = { cpu: "arm" };
+  const selected = await apply(0, { podman: on("amd64") }, "", "x-flotilla: { metadata: [cpu=arm] }");
+  assert.match(selected, "--platform=linux/arm64");
+  assert.not.match(selected, "cannot run on");
+  assert.match(
+    await apply(0, {}),
+    /built for linux\/arm64, so the project cannot run on \S+ \(linux\/amd64\)/,
+  );
+});
+
+test("a new project is built for the most machines that answer", () => {
+  const machines = ["a", "b", "b", null, null, null].map((platform, i) => ({
+    id: `${i}`,
+    name: `m${i}`,
+    platform,
+  }));
+  assert.is(choosePlatform(machines, undefined).platform, "b");
+});
+
+test.run();
