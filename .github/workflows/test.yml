@@ -39,4 +39,4 @@ jobs:
         with:
           node-version: 24
           cache: npm
-      - run: npm ci && npx just test --tier client
+      - run: npm ci && node --import tsx test/run.ts --tier client

@@ -22,7 +22,7 @@ const rig = await openPodmanRig({
   name: "test-mixed-systems",
   machines: 3,
   releases: ["trixie", "bookworm"],
-  packages: ["busybox-static", "iptables"],
+  packages: ["busybox-static", "iptables", "runc"],
 });
 useOwnPodmanStorage(rig);
 const [m1, m2, m3] = rig.machines as [Machine, Machine, Machine];
@@ -75,6 +75,8 @@ writeFileSync(`${operator}/bin/podman`, '#!/bin/sh\nPATH=/usr/sbin:/usr/bin exec
 });
 writeFileSync(`${operator}/cluster.toml`, clusterFile(rig, {}, "[lease]\nttl_ms = 15000\n"));
 await buildProbeImage(rig);
+// The crun of Debian 12 raises a limit, which the rig's machines may not do.
+await m2.exec("rm", "/usr/bin/crun");
 await m2.exec("sh", "-ec", "mv /usr/bin/podman /opt; install /srv/nas/podman-4.3 /usr/bin/podman");
 for (const machine of [m1, m2])
   await machine.exec("sh", "-ec", "umount /usr/local/bin/node; rm /usr/local/bin/node");
@@ -107,7 +109,14 @@ async function expectSettings(): Promise<void> {
   assert.is(await inside("web", facts), "a  b 100% word\n900\n800\n44\nother\n");
   assert.match(await inside("sidecar", "wget -qO- 127.0.0.1/page"), "FROM");
   assert.match(await inside("client", "wget -qO- web/page"), "FROM");
-  assert.ok((await fetch(`http://${(await cluster.home("shop.service")).address}:8080/page`)).ok);
+  const home = await cluster.home("shop.service");
+  const page = await m3
+    .exec("timeout", "10", "busybox", "wget", "-qO-", `${home.address}:8080/page`)
+    .catch(async (error) => {
+      console.log(await home.exec("sh", "-c", "nft list ruleset; ip address; journalctl -n60 -u shop-web"));
+      throw error;
+    });
+  assert.match(page, "FROM");
 }
 
 test("without a network, init, the dry run and bootstrap say what to install, and change nothing", async () => {

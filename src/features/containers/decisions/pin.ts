@@ -103,7 +103,7 @@ export function withoutPin({ text, flotilla: { image } }: Unit): string {
   if (!image) return text;
   return text
     .replace(loadingLine(image), "")
-    .replace(` --image=sha256:${image.id} `, ` --image=${image.reference} `)
+    .replaceAll(` --image=sha256:${image.id} `, ` --image=${image.reference} `)
     .replace(`--pull=never sha256:${image.id}`, image.reference)
     .replace(/^PinnedImage=(.*\\\n)*.*\n/m, "");
 }

@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
 import { bundlesOf } from "../../../../src/features/artifacts/options.ts";
-import { wantedImageOf, withPin } from "../../../../src/features/containers/decisions/pin.ts";
+import { wantedImageOf, withoutPin, withPin } from "../../../../src/features/containers/decisions/pin.ts";
 import { generated, hashOf } from "../generated.ts";
 
 const [id, layer] = [hashOf("1"), hashOf("2")];
@@ -69,6 +69,13 @@ test("a Compose volume is filled from the pinned image, after that has been load
   });
   assert.match(text, ` load\n${fill.replace("redis", `sha256:${id}`)}\n`);
   assert.is(text.match(/ load\n/g)?.length, 1);
+});
+
+test("a pin can be removed again, from every line that names the image", () => {
+  const fill = "ExecStartPre=/bin/sh /shop.prepare.sh volume --image=r.test/web /a\n";
+  const { name, text, attachments } = generated("r.test/web", `[Service]\n${fill}${fill}`);
+  const pinned = withPin(text, { reference: "r.test/web", id: hashOf("1"), layers: [] });
+  assert.is(withoutPin(parseUnit(name, pinned, name, attachments)), text);
 });
 
 test.run();
