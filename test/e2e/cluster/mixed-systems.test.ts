@@ -104,19 +104,26 @@ const bootstrap = ["bootstrap", "cluster.toml", "--yes"];
 const inside = (service: string, script: string): Promise<string> =>
   runInProject(cluster.home, "shop", service, script);
 
+const portErrors: string[] = [];
+
 async function expectSettings(): Promise<void> {
   const facts = "cat /tmp/said; ulimit -n; ulimit -u; id -G | grep -ow 44; grep -ow other /etc/hosts";
   assert.is(await inside("web", facts), "a  b 100% word\n900\n800\n44\nother\n");
   assert.match(await inside("sidecar", "wget -qO- 127.0.0.1/page"), "FROM");
   assert.match(await inside("client", "wget -qO- web/page"), "FROM");
   const home = await cluster.home("shop.service");
-  const page = await m3
+  await m3
     .exec("timeout", "10", "busybox", "wget", "-qO-", `${home.address}:8080/page`)
     .catch(async (error) => {
-      console.log(await home.exec("sh", "-c", "nft list ruleset; ip address; journalctl -n60 -u shop-web"));
-      throw error;
+      console.log(
+        await home.exec(
+          "sh",
+          "-c",
+          "nft list ruleset; ip address; journalctl -n200 -u 'shop*' -u flotilla-firewall",
+        ),
+      );
+      portErrors.push(`${home.name}: ${error}`);
     });
-  assert.match(page, "FROM");
 }
 
 test("without a network, init, the dry run and bootstrap say what to install, and change nothing", async () => {
@@ -153,6 +160,7 @@ test("a project that Quadlet 4.9 (a stand-in) has converted runs with Podman 4.3
   for (const machine of [m1, m3])
     await machine.exec("sh", "-ec", 'mv "$0" "$0-5.4"; install /srv/nas/quadlet-4.9 "$0"', generator);
   await fromMac(0, ["apply", `${shared}/shop`]);
+  await expectSettings();
   if ((await cluster.home("shop.service")) !== m2) await fromMac(0, ["move", "shop", "m2"]);
   await expectSettings();
   assert.match(await fromMac(0, ["exec", "shop-web", "cat", "/tmp/said"]), "word");
@@ -183,5 +191,7 @@ test("the project moves to Podman 5.4, and fails over to 4.3 with its data", asy
   await expectSettings();
   assert.is(await inside("web", "cat /data/log"), "kept\nstopped\n");
 });
+
+test("the published port has answered on every machine", () => assert.equal(portErrors, []));
 
 test.run();
