@@ -78,6 +78,14 @@ test("ready notices a token that no longer works and a missing program, while th
   );
 });
 
+test("an apply replaces a revoked token", async () => {
+  cloud.token = `${token}-2`;
+  write("cloud.env", settingsFor(API_PORT).replaceAll(token, cloud.token));
+  await expect("apply", `${rig.directory}/units`);
+  await expect("ready");
+  await waitUntil(LIMIT_MS, "the service answers", isServed);
+});
+
 test("the address fails over, and returns after a late request of the former holder", async () => {
   const first = holder();
   cloud.refusals = [
