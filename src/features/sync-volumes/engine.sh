@@ -552,6 +552,11 @@ find_mounts() { # $targets, the last mounted first
   done
 }
 
+is_inaccessible() {
+  find_mounts
+  ((${#targets[@]} == 0)) || [ ! -e "${targets[-1]}" ]
+}
+
 kill_processes() { # PATH_IN_PROC...
   local pid
   for pid in "${@#/proc/}"; do
@@ -609,11 +614,11 @@ release() {
 abandon() {
   : >"$state/abandoned"
   disconnect || return
-  find_mounts
-  if ((${#targets[@]})) && [ -e "${targets[-1]}" ]; then
-    attempt "shut down $mount_point" xfs_io -x -c shutdown "${targets[-1]}"
-    [ ! -e "${targets[-1]}" ] || return
-  fi
+  # After a concurrent unmount, the path leads to the root file system, which xfs_io would shut down just as readily.
+  # shellcheck disable=SC2016
+  is_inaccessible || attempt "shut down $mount_point" sh -c 'cd "$0" && [ "$(stat -c %d .)" = "$1" ] && exec xfs_io -x -c shutdown .' \
+    "${targets[-1]}" $((minor >> 8 << 20 | 147 << 8 | minor & 255))
+  is_inaccessible || return
   kill_users && attempt "resume I/O" drbdsetup resume-io "$minor" && observe
 }
 
@@ -626,7 +631,8 @@ take_down() { # HUNDREDTHS to wait for the unmount
     ((now < deadline)) || problem "$mount_point is still being unmounted" || return
     start_task release
     # An unmount that has begun can finish cleanly on this copy.
-    await 100 is_idle || is_resumed || abandon
+    await 300 is_inaccessible
+    await 50 is_idle || is_resumed || abandon
     observe
     clock
   done
