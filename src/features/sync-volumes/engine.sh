@@ -533,9 +533,9 @@ mount_volume() {
 has_spare_capacity() { read_capacity "drbd$minor" && ((capacity >= size + mib)); }
 
 grow_volume() {
-  local alone=no
-  is_connected || ! may_write_alone || alone=yes
-  has_spare_capacity || attempt "enlarge the volume" drbdsetup resize "$minor" --assume-clean --assume-peer-has-space=$alone || return
+  local option=--assume-clean
+  is_connected || option=--assume-peer-has-space
+  has_spare_capacity || attempt "enlarge the volume" drbdsetup resize "$minor" $option || return
   # The device grows only once the peer has enlarged its file, too.
   await 50 has_spare_capacity && attempt "enlarge $mount_point" xfs_growfs -d "$mount_point"
 }
@@ -776,12 +776,15 @@ fence_peer() {
   is_suspended || exit 1
   # See may_connect.
   context=disconnect disconnect &
+  # The disconnection makes DRBD call a second handler, which need not poll as well.
+  exec 8>"$state/fence-lock"
+  flock 8
   lease=$(lease_file)
   until may_write_alone; do
     observe
     is_suspended || exit 1
     if [ -e "$lease" ] && [ ! -s "$lease" ]; then
-      (lock && observe && is_suspended && ! may_write_alone && abandon && start_task release)
+      (lock && observe && is_suspended && ! may_write_alone && abandon && start_task release) 8>&-
     fi
     pause
   done
