@@ -20,7 +20,7 @@ const enginePath = `${unitDirectory}/flotilla-sync.sh`;
 
 export const engineFile = (): MachineFile => ({
   path: enginePath,
-  text: shellScript("features/sync-volumes/engine.sh"),
+  text: shellScript("features/sync-volumes/scripts/engine.sh"),
 });
 
 export const imagePath = ({ name, id }: Pick<StoredCopy, "name" | "id">): string =>
