@@ -55,8 +55,12 @@ export async function buildImages(
     open.length > 0 ? await askPlatforms(client, conversion) : [],
     home,
   );
-  // A needless option could change the image's ID, and so restart an unchanged service.
-  const added = platform === undefined || platform === native ? [] : [`--platform=${platform}`];
+  // A needless option could change the image's ID, and so restart an unchanged service. Without the label, Podman 4 would take
+  // an image FROM scratch from its cache, whatever its platform.
+  const added =
+    platform === undefined || platform === native
+      ? []
+      : [`--label=flotilla.platform=${platform}`, `--platform=${platform}`];
   for (const build of builds) {
     const options = [...build.options, ...(open.includes(build) ? added : [])];
     await buildImage(engine, { ...build, options }, directories, signal);
