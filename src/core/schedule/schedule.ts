@@ -145,7 +145,7 @@ export function refusalsOfRestore(state: ClusterState): Refusal[] {
 }
 
 /** The refusals of the features that apply only to the placement itself. */
-const placementRefusals: PlacementRule = (view, group, machine) =>
+export const placementRefusals: PlacementRule = (view, group, machine) =>
   hooksOf("decisions").flatMap((hooks) => hooks.checkPlacement?.(view, group, machine) ?? []);
 
 /** Where the leader places a unit's group now: `schedule`, with the rules that apply only to the placement itself. */

@@ -30,13 +30,13 @@ import type { ClusterState, MachineRecord } from "../../core/cluster/state.ts";
 import { hostOf } from "../../core/raft/address.ts";
 import { type Refusal, refusals, refuseGlobal } from "../../core/schedule/constraint.ts";
 import { draftOf, type InPieces } from "../../core/schedule/draft.ts";
+import { placementRefusals } from "../../core/schedule/schedule.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { isWanted } from "../../core/schedule/wanted.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { projectsAmong } from "../containers/options/compose.ts";
 import { type DataLoss, dataLossesOf, isAcceptableLoss } from "../datasets/decisions/data-loss.ts";
-import { dataRefusals } from "../datasets/decisions/placement.ts";
 import { whyUnchecked } from "../datasets/decisions/replica-checks.ts";
 import { isInSync } from "../datasets/decisions/replica-set.ts";
 import { replicaSetOf } from "../replica-sets/decisions/hooks.ts";
@@ -104,7 +104,7 @@ function against(view: View, name: string, machine: MachineRecord): readonly Ref
   const going = group.filter((unit) => isWanted(view, unit));
   return [
     ...refusals(view, going.length > 0 ? going : group, machine),
-    ...dataRefusals(view, group, machine.id),
+    ...placementRefusals(view, group, machine.id),
   ];
 }
 
