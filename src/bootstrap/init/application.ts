@@ -84,7 +84,7 @@ const packagedPodman: Readonly<Record<string, string>> = {
 const podmanOn = ({ podman, system }: Description): string | undefined => podman ?? packagedPodman[system];
 
 const docker: MachineProblem = {
-  message: "Docker is running, and its firewall rules would cut Podman's containers off",
+  message: "Docker is running, and its containers may hold the project's ports or data",
   hint: "docs/guides/compose.md shows how to take over a project's data from Docker, and how to disable Docker",
 };
 
