@@ -68,7 +68,7 @@ add_ipv6() {                               # without the second in which the ker
 }
 
 announce() {                               # a question to all, in the name of the address: who knows it learns its new card by that
-  local nobody=169.254.$((RANDOM % 100 + 1)).$((RANDOM % 254 + 1)) # clouds have services above
+  local nobody=169.254.$((RANDOM % 50 + 50)).$((RANDOM % 254 + 1)) # clouds have services above and below
   [[ $address == *:* || -e $provider ]] && return
   ip route add "$nobody" dev "$card" src "$address" && ask "$nobody"
   ip route del "$nobody" dev "$card"
