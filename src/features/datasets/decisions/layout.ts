@@ -78,6 +78,7 @@ export function layoutWithoutPool(directories: readonly string[]): DatasetPaths 
 function unusedDirectory(view: View, service: string, pathOf: (name: string) => string): string {
   const others = [...view.state.newestData].filter(([name]) => name !== service);
   const taken = new Set(others.map(([, { paths }]) => paths?.directory));
+  for (const name of view.state.syncVolumes.keys()) taken.add(datasetInVolume(name));
   let directory = pathOf(service);
   for (let number = 2; taken.has(directory); number++) directory = pathOf(`${service}-${number}`);
   return directory;
@@ -98,8 +99,11 @@ export function layoutForVolume(
   former: DatasetPaths | undefined,
   mounts: readonly string[],
 ): DatasetPaths | undefined {
-  const wasInside = volumeNameIn(former?.directory) !== undefined;
   const isInside = flotilla.data?.volumeBytes !== undefined;
+  // Until the service has started, its data may be in the volume although the layout says otherwise.
+  const [own, volume] = [...view.state.syncVolumes].find(([, { unit }]) => unit === name) ?? [];
+  if (isInside && own !== undefined) return { directory: datasetInVolume(own), mounts };
+  const wasInside = volumeNameIn(former?.directory) !== undefined || volume?.contents === "moving";
   if (wasInside === isInside) return isInside && former ? { directory: former.directory, mounts } : undefined;
   if (former && !ownLayout(view, name))
     throw new FlotillaError(
@@ -150,6 +154,8 @@ export function refuseRelocation(view: View, { name, flotilla }: Unit): void {
   if (lost === undefined) return;
   const source = layout.mounts ? `${layout.directory}${lost}` : lost;
   const unmount = layout.mounts ? `unmount ${lost}, ` : "";
+  // A placed service would take its volume back at once.
+  const unload = volumeNameIn(layout.directory) === undefined ? "" : `unload ${name} and `;
   throw new FlotillaError(
     "data-relocated",
     isRenamed(lost)
@@ -157,7 +163,7 @@ export function refuseRelocation(view: View, { name, flotilla }: Unit): void {
       : `without Data=${lost}, ${name} would no longer see its data in ${source}; nothing was changed`,
     {
       at: name,
-      hint: `stop the service; on its machine, ${unmount}move the data to where the service will expect them; run flotillactl data forget ${name}; then try again`,
+      hint: `stop the service; on its machine, ${unmount}move the data to where the service will expect them; run flotillactl ${unload}data forget ${name}; then try again`,
     },
   );
 }

@@ -75,13 +75,14 @@ case $1 in
     for path in "$directory".before-* "$directory".incoming-* "$directory.failed-restore"; do describe set-aside "$path"; done
     for path in "$directory.copies" "${3:-}"; do describe snapshots "$path"; done
     for path in "${3:-$directory.copies}"{.,/}damaged-*; do describe set-aside "$path"; done
-    # What the service left at its own paths before they were mounted.
-    for mount in "${@:4}"; do
-      for former in "$mount" "$mount.dataset"; do
-        [ "$former" != "$directory" ] || continue
-        mountpoint -q "$former" || [ -z "$(ls -A "$former" 2>/dev/null)" ] || describe data "$former"
-        for path in "$former".before-* "$former.copies" "$former.flotilla-snapshot"; do describe set-aside "$path"; done
-      done
+    # What the service left at its own paths before they were mounted, and in the pool before it had a synchronous volume.
+    formers=()
+    for mount in "${@:4}"; do formers+=("$mount" "$mount.dataset"); done
+    [[ ! $directory =~ ^(.*)/flotilla-sync/([^/]+)/data$ ]] || formers+=("${BASH_REMATCH[1]}/flotilla-pool/${BASH_REMATCH[2]}")
+    for former in "${formers[@]}"; do
+      [ "$former" != "$directory" ] || continue
+      mountpoint -q "$former" || [ -z "$(ls -A "$former" 2>/dev/null)" ] || describe data "$former"
+      for path in "$former".before-* "$former.copies" "$former.flotilla-snapshot"; do describe set-aside "$path"; done
     done
     ;;
   superseded)

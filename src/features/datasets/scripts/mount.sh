@@ -39,7 +39,8 @@ check_path() {
 # A copy appears under its final name only when it is complete. mount_path then sets the original aside.
 import_path() {
   source=$outgrown$1
-  [ -d "$source" ] || source=$1
+  # A failed import leaves an empty directory.
+  has_data "$source" || source=$1
   has_data "$source" && ! has_data "$dataset$1" || return 0
   expect_no_link "$source"
   expect_no_link "$dataset$1"

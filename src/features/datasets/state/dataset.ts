@@ -363,7 +363,9 @@ function importDataset(
 ): Answer {
   const address = state.machines.get(machine)?.address;
   if (address === undefined) return refused("machine-not-found", `no such machine: ${machine}`);
-  if (state.newestData.get(unit)?.stay || (state.placements.get(unit)?.machine ?? machine) !== machine)
+  const volume = [...state.syncVolumes.values()].find((one) => one.unit === unit && one.phase !== "creating");
+  const home = state.placements.get(unit) ?? volume?.primary;
+  if (state.newestData.get(unit)?.stay || (home?.machine ?? machine) !== machine)
     return refused("dataset-in-use", `${unit} has other data already, or is on another machine`);
   const departure = { at: 0, savedAt: null, isFailover: false };
   state.newestData.set(unit, { stay: 0, machine, address, isMarked: false, staleStay: null, departure });

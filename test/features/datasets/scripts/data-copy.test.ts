@@ -287,4 +287,50 @@ test("a link, and a directory that was used after it was listed, are not deleted
   assert.equal(contents(machine), ["new", "new"]);
 });
 
+test("the empty directory of a failed import does not hide the original data", ({ machine }) => {
+  const { directory, data } = machine;
+  machine.write("newest");
+  mark(machine, 5);
+  const former = join(directory, "volume");
+  mkdirSync(`${former}${data}`, { recursive: true });
+  writeFileSync(`${former}.flotilla-stay`, "5\n");
+  const { status, said } = machine.run([
+    "env",
+    ...[
+      `BACKUP_DIRECTORY=${data}.dataset`,
+      `BACKUP_MOUNTS=${data}`,
+      `BACKUP_FORMER=${former}`,
+      "FLOTILLA_NEWEST=5",
+    ],
+    ...["sh", "-ec"],
+    [
+      ...["common", "layout", "mount"].map((name) => shellScript(`features/datasets/scripts/${name}.sh`)),
+      // Flushing the host's file system can take minutes.
+      "sync() { :; }; import_paths",
+    ].join("\n"),
+  ]);
+  assert.is(status, 0, said);
+  assert.is(readFileSync(`${data}.dataset${data}/f`, "utf8"), "newest");
+});
+
+test("a dataset on a synchronous volume lists what it left in the pool", ({ machine }) => {
+  const { directory, run } = machine;
+  const left = [".before-1", ".copies"].map((suffix) => `${directory}/flotilla-pool/db.service${suffix}`);
+  for (const path of left) mkdirSync(path, { recursive: true });
+  const script = shellScript("features/datasets/scripts/directories.sh");
+  const { said } = run([
+    "bash",
+    "--norc",
+    "-c",
+    script,
+    "directories",
+    "list",
+    `${directory}/flotilla-sync/db.service/data`,
+  ]);
+  assert.equal(
+    parseDirectories(said).map(({ kind, path }) => [kind, path]),
+    left.map((path) => ["set-aside", path]),
+  );
+});
+
 test.run();
