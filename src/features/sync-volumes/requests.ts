@@ -116,7 +116,7 @@ function acceptVolumeLoss({ view, syncVolumes, clock }: Leader, unit: string): C
   const copy = lastResort(name, volume, seen);
   if (!copy && view.catalog.get(unit)?.flotilla.data?.secret === undefined)
     throw new FlotillaError("backup-none", `${unit} has neither an intact copy within reach nor a backup`, {
-      hint: `to start without data, destroy the service, run flotillactl data delete ${unit} or data forget, and apply it again`,
+      hint: `to start without data, destroy the service, delete each reachable copy with flotillactl data delete ${unit} MACHINE PATH, run data forget, and apply it again`,
     });
   // An unreachable machine may have later epochs than an unconfirmed record.
   const epoch = Math.max(volume.epoch + 1, Math.floor(clock.wall()));

@@ -106,8 +106,8 @@ function acceptLoss(
   const { unit } = before;
   if (volume) {
     syncVolumes.set(name, volume);
-    // Otherwise the restore unit would set the stale data aside.
-    newestData.set(unit, { ...dataset, isMarked: false });
+    // Otherwise the restore unit would set the stale data aside. Data that were moving may be absent, so their check stays.
+    if (volume.contents === "inside") newestData.set(unit, { ...dataset, isMarked: false });
   } else {
     syncVolumes.delete(name);
     grantConsent(ctx, [unit]);

@@ -4,6 +4,7 @@ import { restoreState } from "../../../src/core/cluster/restore.ts";
 import { choosePlacement } from "../../../src/core/schedule/schedule.ts";
 import { createView } from "../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../src/core/unit/unit.ts";
+import { layoutForVolume } from "../../../src/features/datasets/decisions/layout.ts";
 import { datasetInVolume } from "../../../src/features/datasets/options/data.ts";
 import { derivedUnitsFor } from "../../../src/features/datasets/scripts/derived-units.ts";
 import { establish } from "../../../src/features/sync-volumes/decisions/establish.ts";
@@ -25,7 +26,7 @@ function situation(volume, standby = "sync") {
   const units = [service(standby), ...derivedUnitsFor(service(standby), { paths, standby: undefined })];
   cluster.submit(Object.fromEntries(units.map((unit) => [unit.name, unit.text])), "launched");
   if (volume) cluster.state.syncVolumes.set(name, volume);
-  return { view: createView(cluster.state, parseUnit), machines: new Map(), wallMs: 1_000 };
+  return { cluster, view: createView(cluster.state, parseUnit), machines: new Map(), wallMs: 1_000 };
 }
 
 /** `records` has the stored record of each machine that answers, or null if it has no copy. */
@@ -108,6 +109,79 @@ test("the status shows the progress of a rebuild, or the port to open", () => {
   const { state, copies, progress } = status(`peer_disk partial\nunsynced ${GIB / 2}`);
   assert.equal([state, copies, progress], ["rebuilding", 1, 75]);
   assert.match(status("peer_disk unknown").problem, "UDP port 17800");
+});
+
+const dataset = { stay: 5, machine: "a", address: "", isMarked: true, staleStay: null };
+const moving = { ...mirrored, contents: "moving" };
+
+test("data that may be in a volume are looked for there, whatever the recorded layout", () => {
+  const { view } = situation();
+  view.state.syncVolumes.set("former.service", moving);
+  const layout = (standby) => layoutForVolume(view, service(standby), { directory: "/srv/db" }, ["/srv/db"]);
+  assert.is(layout("yes")?.directory, "/srv/db.dataset", "the plain layout imports nothing");
+  assert.is(layout("sync").directory, datasetInVolume("former.service"));
+  view.state.syncVolumes.set("former.service", { ...mirrored, contents: "outside" });
+  assert.is(layout("yes"), undefined);
+  assert.is(layout("sync").directory, datasetInVolume("former.service"), "a service has one record");
+});
+
+test("a new service does not take the volume that a renamed one is leaving", () => {
+  const { view } = situation({ ...moving, unit: "renamed.service" });
+  assert.is(
+    layoutForVolume(view, service("sync"), undefined, ["/srv/db"]).directory,
+    datasetInVolume(`${name}-2`),
+  );
+});
+
+test("consent does not let a service start empty on a volume that its data have not reached", () => {
+  for (const volume of [mirrored, moving]) {
+    const { cluster } = situation(volume);
+    cluster.state.newestData.set(name, dataset);
+    assert.ok(cluster.do({ kind: "accept-volume-loss", name, epoch: 10, volume }).ok);
+    assert.is(cluster.state.newestData.get(name).isMarked, volume === moving);
+  }
+});
+
+test("an import is refused on a machine where the volume would not receive it", () => {
+  const { cluster } = situation(moving);
+  assert.is(cluster.do({ kind: "import-dataset", unit: name, machine: "c" }).code, "dataset-in-use");
+  assert.ok(cluster.do({ kind: "import-dataset", unit: name, machine: "a" }).ok);
+});
+
+test("a restored volume that was down can be released from its wait", () => {
+  const volume = { ...mirrored, access: "down", isUnconfirmed: true };
+  assert.is(describeVolume(situation(volume).view, name, volume, observed({})).state, "waiting");
+});
+
+test("copies that never connected do not accumulate in the record", () => {
+  const volume = { ...mirrored, phase: "alone", retired: [{ machine: "c", id: "3" }] };
+  assert.equal(decide({ report: "peer_disk unknown" }, volume), { retired: [] });
+});
+
+test("a copy follows a service that can run on neither of its machines", () => {
+  assert.is(decide({}, mirrored, "sync\n[X-Fleet]\nMachineID=c")?.secondary.machine, "c");
+  assert.is(decide({}, mirrored, "sync\n[X-Fleet]\nMachineID=a"), undefined);
+});
+
+test("the volumes of a group use the same two machines", () => {
+  const { cluster, ...now } = situation(mirrored);
+  const other = parseUnit(
+    "app.service",
+    service(`sync\n[X-Fleet]\nMachineOf=${name}`).text.replace("/srv/db", "/srv/app"),
+  );
+  const paths = { directory: datasetInVolume(other.name), mounts: ["/srv/app"] };
+  const units = [other, ...derivedUnitsFor(other, { paths, standby: undefined })];
+  cluster.submit(Object.fromEntries(units.map((unit) => [unit.name, unit.text])), "launched");
+  cluster.state.syncVolumes.set(other.name, {
+    ...mirrored,
+    unit: other.name,
+    secondary: { machine: "c", id: "3" },
+  });
+  const view = createView(cluster.state, parseUnit);
+  const targets = [...view.state.syncVolumes].map(
+    ([each, volume]) => decideVolume({ ...now, view }, each, volume, observed({}))?.secondary.machine,
+  );
+  assert.equal(targets, ["c", undefined]);
 });
 
 test.run();

@@ -17,7 +17,7 @@ const isLost = ({ state }: View, id: string): boolean =>
 /** Why the service cannot start until a machine returns or a person accepts a loss. */
 function whyUnusable(view: View, volume: SyncVolume, seen: Observations): string | undefined {
   const { primary, secondary, phase, access } = volume;
-  if (!hasContents(volume) || access === "down") return undefined;
+  if (!hasContents(volume) || (access === "down" && !view.state.units.has(volume.unit))) return undefined;
   if (volume.isUnconfirmed) return "an unreachable machine may have a later copy";
   const isHopeless = (copy: Copy): boolean => {
     const report = currentReport(volume, copy, seen);
@@ -60,8 +60,9 @@ export function whyWaiting(
     isBehind && copy?.staleSince
       ? `, which lacks the writes since ${new Date(copy.staleSince).toISOString()}`
       : "";
+  const caveat = volume.contents === "moving" ? ", which may lack the data that were being moved" : since;
   const alternative = copy
-    ? `the best reachable copy is on machine ${copy.machine}${since}`
+    ? `the best reachable copy is on machine ${copy.machine}${caveat}`
     : "no intact copy is reachable, which leaves the latest backup";
   return `${unit} waits because ${cause}, and ${alternative}; repair the machine, or run: flotillactl data accept-loss ${unit}`;
 }

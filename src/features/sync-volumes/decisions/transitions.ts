@@ -140,14 +140,21 @@ const goAlone = (
   secondary: secondary && phase === "mirrored" ? { ...secondary, staleSince: wallMs } : secondary,
 });
 
+const isUnreadable = (report: Report | undefined): boolean =>
+  report?.disk === "failed" || report?.disk === "missing";
+
 function changeFault(volume: SyncVolume, facts: Facts, own: Report): Transition | undefined {
   const isSound = own.disk === "current" && own.mount !== "broken";
   if (volume.isFaulty) return isSound ? { isFaulty: false } : undefined;
   if (isSound || volume.phase === "creating") return undefined;
-  const canLeave = successorOf(volume) !== undefined && facts.canFailOver;
+  const successor = successorOf(volume);
+  // Two failed copies would swap their roles without end.
+  if (successor !== undefined && own.mount === "no" && isUnreadable(facts.reportOf(successor)))
+    return undefined;
+  const canLeave = successor !== undefined && facts.canFailOver;
   // A primary without a disk keeps working through its peer, which is better than stopping.
   const worksRemotely = own.mount === "yes" && own.peerDisk === "current";
-  const hasFailed = (own.disk === "failed" || own.disk === "missing") && (canLeave || !worksRemotely);
+  const hasFailed = isUnreadable(own) && (canLeave || !worksRemotely);
   const isCutOff = own.peerDisk === undefined && facts.stalledMs > CONNECT_MS;
   const isPeerBetter =
     isCutOff && canLeave && currentReport(volume, volume.secondary, facts)?.disk === "current";

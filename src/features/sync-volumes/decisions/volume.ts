@@ -8,9 +8,16 @@ import { rank } from "../../../core/schedule/schedule.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isWanted, movingTo } from "../../../core/schedule/wanted.ts";
 import { homeOf, type SyncVolume } from "../state.ts";
-import { canHold, declaredBytes, declaredVolume, roomOf } from "./hooks.ts";
+import { canHold, declaredBytes, declaredVolume, roomOf, usesInGroup } from "./hooks.ts";
 import { findCopy, type Observations } from "./observations.ts";
-import { currentReport, type Facts, nextTransition, type Transition } from "./transitions.ts";
+import {
+  currentReport,
+  deletableCopies,
+  type Facts,
+  nextTransition,
+  replaceSecondary,
+  type Transition,
+} from "./transitions.ts";
 
 export function decideVolume(
   now: Situation,
@@ -18,16 +25,53 @@ export function decideVolume(
   volume: SyncVolume,
   seen: Observations,
 ): Transition | undefined {
-  const transition = changeContents(now, volume) ?? nextTransition(volume, factsOf(now, volume, seen));
+  const facts = factsOf(now, volume, seen);
+  const transition = changeContents(now, volume) ?? nextTransition(volume, facts);
   if (transition || volume.access !== "mounted") return transition;
-  const retired = volume.retired.filter(
+  const deleted = deletableCopies(volume).filter(
     (copy) =>
-      now.view.state.machines.has(copy.machine) &&
-      (!seen.surveyOf(copy.machine) || findCopy(seen, name, copy)),
+      !now.view.state.machines.has(copy.machine) ||
+      (seen.surveyOf(copy.machine) && !findCopy(seen, name, copy)),
   );
-  if (volume.phase === "mirrored" && retired.length < volume.retired.length) return { retired };
+  if (deleted.length > 0) return { retired: volume.retired.filter((copy) => !deleted.includes(copy)) };
+  const needed = neededSecondary(now.view, volume, facts, seen);
+  if (needed !== undefined) return replaceSecondary(volume, facts, needed);
   const isEncrypted = needsEncryption(volume, seen);
   return isEncrypted === volume.isEncrypted ? changeSize(now.view, name, volume, seen) : { isEncrypted };
+}
+
+/** A move may still be reverted, and a machine in maintenance is expected back. */
+const keepsCopies = (view: View, unit: string): boolean =>
+  Boolean(
+    view.state.maintenance || view.preparing.has(unit) || view.arriving.has(unit) || movingTo(view, unit),
+  );
+
+/** The machine that must replace a good secondary, because the service could otherwise not start or not fail over. */
+function neededSecondary(
+  view: View,
+  volume: SyncVolume,
+  facts: Facts,
+  seen: Observations,
+): string | undefined {
+  const { unit, phase, contents, primary, secondary, bytes } = volume;
+  if (phase !== "mirrored" || contents !== "inside" || !secondary) return undefined;
+  if (!isWanted(view, unit) || keepsCopies(view, unit)) return undefined;
+  // A group runs only where all of its volumes are, so the others follow the first.
+  const first = usesInGroup(view, unit).sort((a, b) => (a.name < b.name ? -1 : 1))[0]?.volume;
+  if (first && first.unit !== unit) {
+    const pair = [first.primary.machine, first.secondary?.machine ?? ""];
+    if (first.phase !== "mirrored" || pair.includes(secondary.machine)) return undefined;
+    return pair.find(
+      (id) => id !== primary.machine && facts.statusOf(id) === "up" && canHold(seen.surveyOf(id), bytes),
+    );
+  }
+  const canRunOn = (id: string | undefined): boolean => {
+    const machine = view.state.machines.get(id ?? "");
+    return machine !== undefined && accepts(view, unit, machine);
+  };
+  if (facts.home !== null || facts.canFailOver || canRunOn(primary.machine)) return undefined;
+  const spare = facts.spare();
+  return canRunOn(spare) ? spare : undefined;
 }
 
 export function factsOf({ view, wallMs }: Situation, volume: SyncVolume, seen: Observations): Facts {
@@ -35,9 +79,6 @@ export function factsOf({ view, wallMs }: Situation, volume: SyncVolume, seen: O
   const { state } = view;
   const home = homeOf(state, unit);
   const successor = state.machines.get(secondary?.machine ?? "");
-  // A move may still be reverted, and a machine in maintenance is expected back.
-  const keepsCopies = () =>
-    state.maintenance || view.preparing.has(unit) || view.arriving.has(unit) || movingTo(view, unit);
   return {
     ...seen,
     wallMs,
@@ -46,7 +87,7 @@ export function factsOf({ view, wallMs }: Situation, volume: SyncVolume, seen: O
     canFailOver: successor !== undefined && accepts(view, unit, successor),
     statusOf: (machine) => statusOf(view, unit, machine),
     spare: () =>
-      keepsCopies()
+      keepsCopies(view, unit)
         ? undefined
         : chooseMachine(view, unit, bytes, seen, [primary.machine, secondary?.machine]),
   };

@@ -127,4 +127,33 @@ const repairs = scripted([ledger], async (tools) => {
     judge.object("the copy with the lost writes is not kept");
 });
 
-export const syncVolumeScripts = { "sync-rules": rules, "sync-repairs": repairs };
+/** Both disks fail, the service is destroyed and applied again, and all machines are rebooted. */
+const lifecycle = scripted([ledger], async (tools) => {
+  const { world, operators, wait, expect, leader } = tools;
+  const { mirrors, judge, clock } = world;
+  const { record, mirrored } = volumeTools(tools);
+
+  for (const { id } of (await mirrored()).slice(0, 2)) mirrors.failing.add(id);
+  await wait(20_000);
+  const { epoch } = record();
+  await wait(20_000);
+  if (record().epoch > epoch) judge.object("two failed copies keep swapping their roles");
+  if (leader().syncVolumes.statusOf(MIRRORED)?.state !== "waiting") judge.object("the wait is not reported");
+  mirrors.failing.clear();
+  await mirrored();
+
+  await operators.destroy(MIRRORED, clock.now() + 60_000);
+  await expect("an unused volume stays up", () => mirrors.devices.size === 0);
+  await operators.submit(ledger, "launched", clock.now() + 60_000);
+  await mirrored();
+
+  await operators.reboot(tools.machines, false, clock.now() + 60_000);
+  await expect("stuck: the reboots do not end", () => !leader().view.state.rebootRound?.left.length, 600_000);
+  await mirrored();
+});
+
+export const syncVolumeScripts = {
+  "sync-rules": rules,
+  "sync-repairs": repairs,
+  "sync-lifecycle": lifecycle,
+};
