@@ -72,7 +72,7 @@ attempt() { # WHAT COMMAND...: $output
   mapfile -t lines <"$file"
   output=${lines[*]}
   ((status != 137)) || output="$2 timed out"
-  ((status == 0)) || problem "cannot $1: $output"
+  ((status == 0)) || problem "cannot $1: ${output:-$2 exited with status $status}"
 }
 
 notify() { systemctl start --no-block flotilla-sync-event.service; }
@@ -356,6 +356,8 @@ close_loops() {
 
 # --- The DRBD resource
 
+create_mount_point() { [ -d "$mount_point" ] || attempt "create $mount_point" mkdir -p "$mount_point"; }
+
 create_resource() {
   local owner
   minor=$((200 + order[number])) resource=flotilla-${order[number]}
@@ -363,6 +365,8 @@ create_resource() {
   [ "${owner:-$name}" = "$name" ] || problem "the volume $owner still uses DRBD device $minor" || return
   install_helper && attempt "create the DRBD resource" drbdsetup new-resource "$resource" &&
     attempt "create DRBD device $minor" drbdsetup new-minor "$resource" $minor 0 || return
+  # At a failover, the disk may be full.
+  create_mount_point
   # When drbd.service stops, it unmounts whatever was mounted by a name in /dev.
   rm -f "$device"
   attempt "create $device" mknod -m 600 "$device" b 147 $minor || return
@@ -525,9 +529,10 @@ format_once() {
 }
 
 mount_volume() {
+  create_mount_point || return
   [ "${order[mode]}" != create ] || format_once || return
   # A copy that was set aside has the same UUID, and may be mounted for inspection.
-  attempt "mount $mount_point" mount -t xfs -o noatime,nosuid,nodev,nouuid,X-mount.mkdir "$device" "$mount_point"
+  attempt "mount $mount_point" mount -t xfs -o noatime,nosuid,nodev,nouuid "$device" "$mount_point"
 }
 
 has_spare_capacity() { read_capacity "drbd$minor" && ((capacity >= size + mib)); }
@@ -582,6 +587,8 @@ kill_holders() {
   local target found
   kill_users
   find_mounts
+  # Removing the mount point detaches it in every namespace, which spares the processes there.
+  ((${#targets[@]})) || { rmdir "$mount_point" && mkdir "$mount_point"; }
   mapfile -t found < <(
     for target in "${targets[@]}"; do find /proc/[0-9]*/{cwd,root} -maxdepth 0 -lname "$target" -print -o -lname "$target/*" -print; done
     ((${#targets[@]})) || grep -lsE "^[0-9]+ [0-9]+ 147:$minor " /proc/[0-9]*/mountinfo
@@ -592,8 +599,6 @@ kill_holders() {
 unmount_and_demote() {
   find_mounts
   ((${#targets[@]} == 0)) || attempt "unmount $mount_point" umount --recursive --no-canonicalize "${targets[@]}" || return
-  # This also detaches the mount in other namespaces.
-  [ ! -d "$mount_point" ] || rmdir "$mount_point"
   attempt "demote this machine" drbdsetup secondary "$minor"
 }
 
@@ -609,16 +614,21 @@ release() {
   return 1
 }
 
+# The shutdown takes effect at once, but xfs_io may then wait for suspended I/O.
+shut_down_file_system() {
+  # After a concurrent unmount, the path leads to the root file system, which xfs_io would shut down just as readily.
+  (cd "${targets[-1]}" && (($(stat -c %d .) == (minor >> 8 << 20 | 147 << 8 | minor & 255))) && exec xfs_io -x -c shutdown .) \
+    </dev/null >/dev/null 2>&1 9>&- &
+  disown
+  await 200 is_inaccessible || problem "cannot shut down the file system at $mount_point: reboot the machine if this persists"
+}
+
 # Ends a suspension without permission, so that killed processes can exit. DRBD then reports the suspended writes as successful,
 # so XFS must first refuse new requests, and whoever waits for an old one must be dead. The peer is not marked as outdated.
 abandon() {
   : >"$state/abandoned"
   disconnect || return
-  # After a concurrent unmount, the path leads to the root file system, which xfs_io would shut down just as readily.
-  # shellcheck disable=SC2016
-  is_inaccessible || attempt "shut down $mount_point" sh -c 'cd "$0" && [ "$(stat -c %d .)" = "$1" ] && exec xfs_io -x -c shutdown .' \
-    "${targets[-1]}" $((minor >> 8 << 20 | 147 << 8 | minor & 255))
-  is_inaccessible || return
+  is_inaccessible || shut_down_file_system || return
   kill_users && attempt "resume I/O" drbdsetup resume-io "$minor" && observe
 }
 
@@ -745,6 +755,7 @@ delete() { # COPY
   lock
   observe
   [ "$copy" != "$1" ] || die "the copy $1 of $name is in use"
+  [ -n "$copy" ] || [ ! -d "$mount_point" ] || rmdir "$mount_point"
   rm -rf "${copies:?}/$name.$1"
 }
 
