@@ -111,6 +111,7 @@ remove_volumes() {
     systemctl stop 'flotilla-sync*'
     umount --lazy $run-sync
   fi
+  [ ! -d $volumes ] || find $volumes -maxdepth 1 -type d -empty ! -exec mountpoint -q {} \; -delete
   for copy in "$copies"/*.*; do
     mkdir -p "$images"
     mv "$copy" "$images"

@@ -1,0 +1,408 @@
+import "../../features.ts";
+import { readFileSync, writeFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { renderArgument } from "../../../src/template/settings.ts";
+import { shellScript } from "../../../src/util/shell-script.ts";
+import { installPackages } from "../../tools/rig/install.ts";
+import type { Machine } from "../../tools/rig/rig.ts";
+import { openTestRig } from "../../tools/rig/test-rig.ts";
+import { umlPackage, umlPackages } from "../../tools/rig/uml.ts";
+import { until } from "../../tools/story/telling.ts";
+
+// Drives engine.sh in the leader's place, on real DRBD. Each case begins with a new volume, mirrored from m1 to m2, and a writer.
+
+await installPackages(console.log, [umlPackage]);
+const rig = await openTestRig(import.meta.url, {
+  ...{ machines: 3, diskGb: 8, kernels: ["own", "own", "own"] },
+  packages: [...umlPackages, "drbd-utils", "xfsprogs"],
+});
+const [m1, m2, m3] = rig.machines as [Machine, Machine, Machine];
+
+const ENGINE = "/run/systemd/system/flotilla-sync.sh";
+const MOUNT = "/var/lib/flotilla-sync/db.service";
+const MIB = 2 ** 20;
+const LIMIT_MS = 90_000;
+/** Acknowledges through a directory of the host, which needs no network. */
+const WRITER = `use IO::Handle;
+open(my $log, ">>", "${MOUNT}/log") or die; open(my $acks, ">>", "/run/rig/acks") or die;
+for (my $n = 0; ; $n++) {
+  syswrite($log, "\\n$ARGV[0]-$n\\n") && $log->sync or die;
+  syswrite($acks, "$ARGV[0]-$n\\n");
+  select(undef, undef, undef, 0.05);
+}`;
+
+type Report = Readonly<Record<string, string>>;
+interface Volume {
+  readonly primary: Machine;
+  readonly secondary: Machine | undefined;
+  readonly mode: "create" | "force" | "alone" | "paired";
+  readonly mount: "yes" | "no";
+  readonly bytes: number;
+}
+
+let epoch = Date.now();
+let volume: Volume;
+
+const shell = async (machine: Machine, script: string): Promise<string> =>
+  (await machine.exec("bash", "-ec", script)).trim();
+const engine = (machine: Machine, args: string): Promise<string> => shell(machine, `bash ${ENGINE} ${args}`);
+const copyOf = ({ name }: Machine): string => name.replace("m", "c");
+const filesOf = (machine: Machine): string => `/var/lib/flotilla-copies/db.service.${copyOf(machine)}`;
+const acksFile = ({ directory }: Machine): string => `${directory}/seen/acks`;
+const acksOf = (machine: Machine): string[] =>
+  readFileSync(acksFile(machine), "utf8").split("\n").slice(0, -1);
+const breakDisk = (machine: Machine) => shell(machine, `chattr +i ${filesOf(machine)}/*.img`);
+const repairDisk = (machine: Machine) => shell(machine, `chattr -i ${filesOf(machine)}/*.img`);
+
+function commit(change: Partial<Volume>): void {
+  volume = { ...volume, ...change };
+  epoch++;
+}
+
+async function apply(machine: Machine, overrides: Report = {}): Promise<Report> {
+  const { primary, secondary, mode, mount, bytes } = volume;
+  const peer = machine === primary ? secondary : primary;
+  const order = {
+    ...{ epoch, mode, bytes, unit: "db.service", number: 7, copy: copyOf(machine), address: machine.address },
+    ...(machine === primary ? { role: "primary", mount } : { role: "secondary", mount: "no" }),
+    ...(peer && { peer: peer.address, peer_copy: copyOf(peer) }),
+    ...{ secret: "5ec2e7", encrypted: "no", record: btoa(mode), ...overrides },
+  };
+  const lines = Object.entries(order).map((pair) => pair.join(" "));
+  const output = await engine(machine, `apply db.service 2>&1 <<<'${lines.join("\n")}'`);
+  assert.not.match(output, ENGINE, output);
+  return Object.fromEntries(output.split("\n").map((line) => line.split(/ (.*)/)));
+}
+
+const fits = (report: Report, expected: Report): boolean =>
+  Object.entries(expected).every(([key, value]) => report[key] === value);
+
+async function expectReport(machine: Machine, expected: Report): Promise<void> {
+  const report = await apply(machine);
+  assert.ok(fits(report, expected), JSON.stringify({ expected, report }));
+}
+
+/** Repeats the orders until the first machine reports this. */
+async function converge(machines: readonly Machine[], expected: Report): Promise<void> {
+  let reports: Report[] = [];
+  const isReached = async (): Promise<boolean> => {
+    reports = await Promise.all(machines.map((machine) => apply(machine)));
+    return fits(reports[0]!, expected);
+  };
+  await until(JSON.stringify(expected), isReached, LIMIT_MS).catch((error) => {
+    throw new Error(`${error.message}: ${JSON.stringify(reports)}`);
+  });
+}
+
+async function mirror(): Promise<void> {
+  const both = [volume.primary, volume.secondary!];
+  const mirrored = { disk: "current", peer_disk: "current", mount: "yes" };
+  await converge(both, mirrored);
+  commit({ mode: "paired" });
+  await converge(both, mirrored);
+}
+
+async function untilWriting(machine: Machine): Promise<void> {
+  const before = acksOf(machine).length;
+  await until(`${machine.name} writes`, () => acksOf(machine).length > before + 5, LIMIT_MS);
+}
+
+async function startWriter(machine: Machine): Promise<void> {
+  await shell(machine, `systemd-run -q --collect -u writer perl /run/rig/writer.pl ${epoch}`);
+  await untilWriting(machine);
+}
+
+async function expectSuspended(machine: Machine): Promise<void> {
+  await shell(machine, "until grep -q ' s-----' /proc/drbd; do sleep 0.2; done");
+  await expectReport(machine, { disk: "current", peer_disk: "unknown", mount: "yes" });
+  const before = acksOf(machine).length;
+  await sleep(2000);
+  assert.is(acksOf(machine).length, before);
+}
+
+async function expectNoLoss(machine: Machine, directory = MOUNT): Promise<void> {
+  const acknowledged = rig.machines.flatMap(acksOf);
+  const stored = new Set((await shell(machine, `cat ${directory}/log`)).split("\n"));
+  assert.is(acknowledged.filter((write) => !stored.has(write)).join(" "), "");
+}
+
+async function failOver(): Promise<void> {
+  commit({ primary: volume.secondary!, secondary: volume.primary, mount: "yes" });
+  await expectReport(volume.primary, { disk: "current", role: "secondary", mount: "no" });
+  commit({ mode: "alone" });
+  await converge([volume.primary], { mount: "yes" });
+  await expectNoLoss(volume.primary);
+  await startWriter(volume.primary);
+}
+
+/** A planned move, which also proves that the secondary has every write. The writer is ended as a foreign process. */
+async function swap(): Promise<void> {
+  commit({ mount: "no" });
+  await converge([volume.primary], { mount: "no", role: "secondary" });
+  commit({ primary: volume.secondary!, secondary: volume.primary, mount: "yes" });
+  await mirror();
+  await expectNoLoss(volume.primary);
+}
+
+async function boot(machine: Machine): Promise<void> {
+  machine.heal();
+  if (!machine.isRunning()) await machine.boot();
+  writeFileSync(
+    `${machine.directory}/seen/engine.sh`,
+    shellScript("features/sync-volumes/scripts/engine.sh"),
+  );
+  writeFileSync(`${machine.directory}/seen/writer.pl`, WRITER);
+  await shell(machine, `install /run/rig/engine.sh ${ENGINE}`);
+}
+
+async function reset(machine: Machine): Promise<void> {
+  await boot(machine);
+  const files = filesOf(machine);
+  const left = await shell(
+    machine,
+    `[ ! -d ${files} ] || chattr -R -i ${files}; bash ${ENGINE} stop >&2
+    rm -rf ${files} /run/flotilla /var/filler; : >/run/rig/acks; dmesg -C; losetup`,
+  );
+  assert.is(left, "");
+}
+
+function scenario(name: string, body: () => Promise<void>): void {
+  test(name, async () => {
+    try {
+      await Promise.all(rig.machines.map(reset));
+      commit({ primary: m1, secondary: m2, mode: "create", mount: "yes", bytes: 512 * MIB });
+      await mirror();
+      await startWriter(m1);
+      await body();
+    } catch (error) {
+      for (const machine of rig.machines.filter((one) => one.isRunning() && !one.isPartitioned()))
+        console.log(machine.name, await shell(machine, "dmesg | tail -n 30; cat /proc/drbd").catch(String));
+      throw error;
+    }
+  });
+}
+
+scenario("a move ends foreign holders, and keeps the connection and unsynced writes", async () => {
+  await shell(
+    m1,
+    `echo unsynced >${MOUNT}/note; mkdir -p '/srv/a b'; mount --bind ${MOUNT} '/srv/a b'
+    systemd-run -q --working-directory='/srv/a b' sleep 999; systemd-run -q unshare --mount sleep 999
+    systemctl restart flotilla-sync.service; systemctl start drbd.service; systemctl stop drbd.service
+    mountpoint '/srv/a b'; dmesg -C`,
+  );
+  await untilWriting(m1);
+  await swap();
+  assert.is(await shell(m2, `cat ${MOUNT}/note`), "unsynced");
+  assert.not.match(await shell(m1, "dmesg"), "Connection closed");
+});
+
+scenario("an isolated primary acknowledges nothing, and rejoins after a failover", async () => {
+  m1.partition();
+  await failOver();
+  m1.heal();
+  await mirror();
+  await swap();
+});
+
+scenario("a suspended primary frees its writer when the lease ends, and remains current", async () => {
+  await shell(
+    m1,
+    `mkdir -p /run/flotilla /run/systemd/system/db.service.d; echo 1 >/run/flotilla/valid
+    echo Requisite=flotilla-lease.target >/run/systemd/system/db.service.d/zz-flotilla.conf`,
+  );
+  m2.partition();
+  await expectSuspended(m1);
+  const before = acksOf(m1).length;
+  await shell(m1, ": >/run/flotilla/valid; while systemctl -q is-active writer; do sleep 0.2; done");
+  await converge([m1], { disk: "current", role: "secondary", mount: "no" });
+  assert.is(acksOf(m1).length, before);
+  commit({ mode: "alone" });
+  await converge([m1], { mount: "yes" });
+  await expectNoLoss(m1);
+});
+
+scenario("a primary that only the leader has lost is disconnected", async () => {
+  await failOver();
+  await mirror();
+  await swap();
+});
+
+scenario("a disk error on the secondary suspends writes, and that copy is not promoted", async () => {
+  await breakDisk(m2);
+  await expectSuspended(m1);
+  await expectReport(m2, { disk: "failed" });
+  assert.match(await shell(m1, "journalctl -u flotilla-sync-event --since -30s"), "Finished");
+  await repairDisk(m2);
+  await engine(m2, `down db.service ${epoch}`);
+  commit({ primary: m2, secondary: m1, mode: "alone" });
+  await expectReport(m2, { disk: "unverified", role: "secondary" });
+  commit({ primary: m1, secondary: m2 });
+  await mirror();
+  await untilWriting(m1);
+  await swap();
+});
+
+scenario("after a disk error, the primary writes through its peer", async () => {
+  await breakDisk(m1);
+  await converge([m1], { disk: "failed", peer_disk: "current", mount: "yes" });
+  await untilWriting(m1);
+  await repairDisk(m1);
+  await swap();
+});
+
+scenario("a lone primary with a disk error is not rolled back from its peer", async () => {
+  m2.partition();
+  await expectSuspended(m1);
+  commit({ mode: "alone" });
+  await apply(m1);
+  await untilWriting(m1);
+  await breakDisk(m1);
+  await converge([m1], { disk: "failed", mount: "broken" });
+  m2.heal();
+  await apply(m2);
+  await sleep(3000);
+  await expectReport(m1, { peer_disk: "unknown" });
+  await repairDisk(m1);
+  commit({ mount: "no" });
+  await converge([m1, m2], { disk: "current", mount: "no" });
+  commit({ mount: "yes" });
+  await mirror();
+  await swap();
+});
+
+scenario("a volume grows, also while alone, and its files have no holes", async () => {
+  commit({ bytes: 576 * MIB });
+  await apply(m1);
+  await converge([m1, m2], { bytes: `${volume.bytes}`, peer_disk: "current" });
+  await engine(m2, `down db.service ${epoch}`);
+  await expectSuspended(m1);
+  commit({ mode: "alone", bytes: 640 * MIB });
+  await converge([m1], { bytes: `${volume.bytes}` });
+  await mirror();
+  assert.match((await apply(m1, { bytes: `${20_000 * MIB}` }))["problem"]!, "no room");
+  await untilWriting(m1);
+  await shell(m1, `fstrim ${MOUNT} || :`);
+  for (const machine of [m1, m2])
+    assert.ok(512 * Number(await shell(machine, `stat -c %b ${filesOf(machine)}/data.img`)) >= volume.bytes);
+  await swap();
+});
+
+scenario("a shutdown of the volume never reaches another file system at its path", async () => {
+  await shell(m1, `mkdir -p /srv/other; mount --bind /srv/other ${MOUNT}`);
+  commit({ primary: m2, secondary: m1, mode: "alone" });
+  await expectReport(m1, { role: "primary", mount: "broken" });
+  await shell(m1, `touch /srv/other/file; umount ${MOUNT}`);
+  await mirror();
+  await expectNoLoss(m2);
+});
+
+scenario("a third machine replaces the secondary", async () => {
+  commit({ mode: "alone", secondary: m3 });
+  await mirror();
+  assert.match(await engine(m2, "delete db.service c2").catch(String), "is in use");
+  await engine(m2, `down db.service ${epoch}`);
+  await engine(m2, "delete db.service c2");
+  assert.not.match(await engine(m2, "survey"), /^copy/m);
+  await swap();
+});
+
+scenario("a failover works with a full disk and a full /run", async () => {
+  await shell(
+    m2,
+    "fallocate -l 9G /var/filler || cat /dev/zero >>/var/filler || cat /dev/zero >/run/filler || :",
+  );
+  commit({ primary: m2, secondary: m1, mode: "alone" });
+  await converge([m2], { mount: "yes" }).finally(() => shell(m2, "rm /run/filler"));
+  assert.match(await engine(m2, "survey"), btoa("alone"));
+  await expectNoLoss(m2);
+});
+
+scenario("files are created only where allowed, and formatted once", async () => {
+  await engine(m1, `down db.service ${epoch}`);
+  commit({ mode: "create", secondary: undefined });
+  await converge([m1], { mount: "yes" });
+  await expectNoLoss(m1);
+  commit({ mode: "paired", secondary: m3 });
+  await expectReport(m3, { disk: "missing" });
+  commit({ mode: "force", primary: m3, secondary: undefined });
+  await expectReport(m3, { disk: "missing" });
+  commit({ mode: "create", secondary: m2 });
+  await expectReport(m3, { disk: "partial" });
+  commit({ mode: "force", secondary: undefined });
+  await expectReport(m3, { disk: "partial", role: "secondary" });
+  commit({ mode: "create" });
+  await converge([m3], { mount: "yes" });
+});
+
+scenario("after a power cut, a paired primary needs its peer, and a lone one does not", async () => {
+  await Promise.all([m1.vanish(), m2.vanish()]);
+  await Promise.all([boot(m1), boot(m2)]);
+  assert.match(await engine(m1, "survey"), `c1 down unverified ${volume.bytes} ${btoa("paired")}`);
+  assert.equal(await apply(m1, { epoch: `${epoch - 1}`, mode: "force" }), { epoch: `${epoch}` });
+  await expectReport(m1, { disk: "unverified", mount: "no" });
+  await mirror();
+  await startWriter(m1);
+  m2.partition();
+  await expectSuspended(m1);
+  commit({ mode: "alone" });
+  await apply(m1);
+  await untilWriting(m1);
+  await m1.vanish();
+  await boot(m1);
+  assert.match(await engine(m1, "survey"), "c1 down current");
+  await converge([m1], { mount: "yes" });
+  m2.heal();
+  await mirror();
+  await swap();
+});
+
+scenario("a suspended primary shuts down, and its copy can be mounted or forced", async () => {
+  await shell(m1, "systemctl stop writer");
+  m2.partition();
+  await expectSuspended(m1);
+  await m1.powerOff();
+  await boot(m1);
+  await shell(m1, `mount -o ro ${filesOf(m1)}/data.img /mnt`);
+  await expectNoLoss(m1, "/mnt").finally(() => shell(m1, "umount /mnt"));
+  await expectReport(m1, { disk: "unverified", mount: "no" });
+  commit({ mode: "force", secondary: undefined });
+  await converge([m1], { disk: "current", mount: "yes" });
+  await expectNoLoss(m1);
+});
+
+scenario("a resource of drbd.service works beside a volume, with its secret and its driver", async () => {
+  const machines = [m1, m2].map(({ name, address }) => `${name}=${address}`);
+  const settings = { name: "own", disk: "/dev/ubdb", secret: "/etc/own.secret", machines };
+  const { text } = await renderArgument("drbd.service.njk", settings);
+  for (const machine of [m1, m2]) {
+    writeFileSync(`${machine.directory}/seen/drbd-own.service`, text);
+    await shell(
+      machine,
+      `cp /run/rig/drbd-own.service /run/systemd/system; echo ${machine.name} >/etc/own.secret
+      drbdmeta --force 0 v08 /dev/ubdb internal create-md; systemctl start drbd-own`,
+    );
+  }
+  await shell(m1, "until dmesg | grep -q 'own: Authentication of peer failed'; do sleep 0.5; done");
+  await shell(m1, "systemctl stop drbd-own");
+  await shell(m2, "echo m1 >/etc/own.secret; systemctl restart drbd-own");
+  await shell(
+    m1,
+    `systemctl start drbd-own; drbdsetup wait-connect 0; drbdsetup new-current-uuid 0 --clear-bitmap; drbdadm primary own`,
+  );
+  // As after a disk error: the primary writes alone, and then fails.
+  await shell(m2, "drbdsetup detach 0 --force");
+  await shell(m1, "echo acknowledged | dd of=/dev/drbd0 conv=fsync");
+  await shell(m2, "systemctl stop drbd-own");
+  await shell(m1, "systemctl stop drbd-own");
+  writeFileSync(`${m2.directory}/seen/driver.sh`, shellScript("features/volumes/scripts/drivers/drbd.sh"));
+  const attach = "mkdir -p /run/flotilla-volumes; bash /run/rig/driver.sh attach own";
+  assert.match(await shell(m2, attach).catch(String), "may lack acknowledged writes");
+  assert.is(await shell(m2, `drbdadm primary own; ${attach}; drbdadm down own`), "/dev/drbd0");
+  for (const machine of [m1, m2]) await shell(machine, "rm /etc/drbd.d/own.res");
+  await untilWriting(m1);
+});
+
+test.after(() => rig.down());
+test.run();
