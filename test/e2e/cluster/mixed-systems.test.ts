@@ -43,9 +43,10 @@ await once(registry.listen(0, "127.0.0.1").unref(), "listening");
 writeShared(rig, {
   "darwin.cjs": 'require("os").type = () => "Darwin"; require("module").syncBuiltinESMExports();',
   "quadlet-4.9": readFileSync("test/e2e/fixtures/standin-quadlet-4.9.sh", "utf8"),
-  // The option --ignore came with Quadlet, in 4.4.
+  // Podman 4.3 predates Quadlet, whose services need --ignore and leave the file with the ID to Podman.
   "podman-4.3": `#!/bin/bash
 [ "$2 $3" != "create --ignore" ] || { "$0" "$1" exists "\${@: -1}" || exec "$0" "$1" create "\${@:4}"; exit; }
+[ "$1" != run ] || for word; do [[ $word != --cidfile=* ]] || rm -f "\${word#*=}"; done
 exec /opt/podman "$@"
 `,
   "shop/Dockerfile": "FROM localhost/probe\nCOPY Dockerfile /www/page\n",
@@ -179,15 +180,19 @@ test("another version of Quadlet changes no unit", async () => {
 test("the project moves to Podman 5.4, and fails over to 4.3 with its data", async () => {
   await inside("web", "echo kept >/data/log");
   await fromMac(0, ["move", "shop", "m1"]);
+  await fromMac(0, ["restart", "shop-web"]);
   await expectSettings();
   await waitUntil(90_000, "m2 can take over", async () => (await cluster.ctl(["ready"])).code === 0);
   await m1.vanish();
-  await waitUntil(120_000, "the project runs on m2", () =>
+  await waitUntil(90_000, "the project runs on m2", () =>
     m2.exec("sh", "-ec", "systemctl is-active shop-client; systemctl is-active shop-sidecar").then(
       () => true,
       () => false,
     ),
-  );
+  ).catch(async (error) => {
+    console.log((await cluster.ctl(["events"])).stdout, await m2.exec("journalctl", "-n80", "-u", "*shop*"));
+    throw error;
+  });
   await expectSettings();
   assert.is(await inside("web", "cat /data/log"), "kept\nstopped\n");
 });
