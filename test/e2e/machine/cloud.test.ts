@@ -108,7 +108,7 @@ test("names and a virtual address outlast a new network configuration and restar
     "netplan apply",
     "systemctl restart systemd-networkd",
     "systemctl restart systemd-resolved",
-    "systemctl restart ssh.socket ssh.service",
+    "systemctl stop ssh.service; systemctl restart ssh.socket",
     "systemctl daemon-reexec",
     "systemctl kill -s KILL flotilla-names-relay",
   ]) {
