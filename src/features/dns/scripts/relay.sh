@@ -33,6 +33,8 @@ echo "$settings" >"$file"
 properties=(
   "Description=Relays DNS queries for the zone $zone to the members"
   Type=notify Restart=always RestartSec=1 User=systemd-resolve NoNewPrivileges=yes
+  # As in its own unit. Version 252 exits if it cannot drop capabilities.
+  {AmbientCapabilities,CapabilityBoundingSet}'=CAP_SETPCAP CAP_NET_RAW CAP_NET_BIND_SERVICE'
   # It must see neither the bus, nor the settings and sockets of the machine's own instance.
   'TemporaryFileSystem=/etc/systemd /run /run/systemd/resolve:mode=0777'
   "BindReadOnlyPaths=/run/systemd/notify $file:/etc/systemd/resolved.conf.d/zz-flotilla.conf"
