@@ -52,3 +52,15 @@ export const solitaryFiles = inFolder(
 
 /** These import TypeScript by an absolute path, so `npm test` runs them under tsx instead of compiling them. */
 export const uncompiledFiles = inFolder("test", "released/format");
+
+/** These compute for long. `npm test` starts them first, so that no core is idle at the end. */
+export const longFiles = inFolder(
+  "test",
+  "tools/sim/cluster template/parameters-stay-text tools/fuzz/fuzz core/raft/simulation",
+);
+
+/** These mostly wait while the client watches a started unit. `npm test` runs them in turn, beside the others. */
+export const waitingFiles = inFolder(
+  "test",
+  "features/apply/commands/compose features/apply/commands/apply compat/earlier-rendering cli/releases",
+);

@@ -9,6 +9,7 @@ import * as assert from "uvu/assert";
 import { connectSsh } from "../../src/core/machine/ssh/ssh.ts";
 import { systemClock } from "../../src/util/clock.ts";
 import { sshServer } from "../cli/ssh-server.ts";
+import { programArguments } from "../runner/compiled.ts";
 
 // The real command, against ports of this machine where nobody runs a command.
 
@@ -24,7 +25,7 @@ function bootstrap(port: number, ...options: readonly string[]) {
 }
 
 function run(...words: readonly string[]) {
-  const args = ["--import", "tsx", "src/cli/main.ts", ...words];
+  const args = [...programArguments("src/cli/main.ts"), ...words];
   const child = spawn(process.execPath, args, { env: { ...process.env, HOME: home } });
   let said = "";
   child.stderr.on("data", (chunk) => (said += chunk));

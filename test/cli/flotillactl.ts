@@ -1,10 +1,8 @@
 import { spawn } from "node:child_process";
-import { mkdtemp, rm } from "node:fs/promises";
+import { copyFile, mkdtemp, rm, symlink } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
-import { build, type Plugin } from "esbuild";
-import { embedScripts } from "../../src/build/bundle-scripts.mjs";
+import { isCompiled, sharedClient } from "../runner/compiled.ts";
 
 /** What a program did. */
 export interface Ran {
@@ -13,51 +11,23 @@ export interface Ran {
   readonly exitCode: number | null;
 }
 
-const source = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
 /** A program that takes longer hangs. */
 const maxRunMs = 120_000;
 
-/** Bootstrap, uninstall and the roles of a member bring the whole cluster along, and have tests of their own. */
-const withoutBootstrap: Plugin = {
-  name: "without-bootstrap",
-  setup(bundle) {
-    bundle.onLoad({ filter: /commands\/bootstrap\.ts$/ }, () => ({
-      contents: "export function define() {}",
-    }));
-    bundle.onResolve(
-      { filter: /^\.\/(controller|requests|(fleet\/)?routes)(\/hooks)?\.ts$/ },
-      ({ importer }) =>
-        importer.endsWith("/feature.ts") ? { path: "hooks", namespace: "empty" } : undefined,
-    );
-    bundle.onLoad({ filter: /^/, namespace: "empty" }, () => ({ contents: "export const hooks = {};" }));
-  },
-};
-
-/** The client as it is shipped, in a directory of its own, so that start-up and exit are the real ones. */
+/** The bundled client, in a directory of its own, so that start-up and exit are the real ones. */
 export async function buildClient(): Promise<{ file: string; remove(): Promise<void> }> {
   const directory = await mkdtemp(join(tmpdir(), "flotillactl-"));
   const remove = () => rm(directory, { recursive: true });
-  await build({
-    entryPoints: { flotillactl: source },
-    outdir: directory,
-    outExtension: { ".js": ".mjs" },
-    bundle: true,
-    splitting: true,
-    format: "esm",
-    platform: "node",
-    target: "node20",
-    define: { FLOTILLA_VERSION: '"0.1.0"', __dirname: '"."' },
-    external: ["fsevents", "chokidar", "cpu-features", "*.node"],
-    plugins: [embedScripts, withoutBootstrap],
-    banner: {
-      js: "import { createRequire as __createRequire } from 'node:module'; const require = __createRequire(import.meta.url);",
-    },
-    logLevel: "error",
-  }).catch(async (error) => {
+  const [file, build] = [join(directory, "flotillactl.mjs"), join(directory, "build")];
+  try {
+    await copyFile(new URL("launcher.mjs", import.meta.url), file);
+    if (isCompiled) await symlink(sharedClient, build);
+    else await (await import("./bundle-client.ts")).bundleClient(build);
+  } catch (error) {
     await remove();
     throw error;
-  });
-  return { file: join(directory, "flotillactl.mjs"), remove };
+  }
+  return { file, remove };
 }
 
 /** Runs it; `interrupt` is the Ctrl-C. `isUnread`: whoever reads its output is gone from the start. */

@@ -1,12 +1,10 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { text } from "node:stream/consumers";
-import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { served } from "../api/served.ts";
-
-const main = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
+import { programArguments } from "../runner/compiled.ts";
 
 for (const signal of ["SIGINT", "SIGHUP"])
   test(`the page's address works with its key alone, until ${signal} revokes the token behind it`, async () => {
@@ -15,7 +13,15 @@ for (const signal of ["SIGINT", "SIGHUP"])
     const endpoint = `unix://${cluster.socket}`;
     const client = spawn(
       process.execPath,
-      ["--import", "tsx", main, "--endpoint", endpoint, "ui", "--no-open", "--role", "operate"],
+      [
+        ...programArguments("src/cli/main.ts"),
+        "--endpoint",
+        endpoint,
+        "ui",
+        "--no-open",
+        "--role",
+        "operate",
+      ],
       { stdio: ["ignore", "pipe", "pipe"] },
     );
     const complaints = text(client.stderr);

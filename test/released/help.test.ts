@@ -1,10 +1,10 @@
 import "../features.ts";
 import { execFileSync } from "node:child_process";
-import { fileURLToPath } from "node:url";
 import type { Command } from "commander";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { wholeProgram } from "../../src/cli/command.ts";
+import { programArguments } from "../runner/compiled.ts";
 import { promisesOf } from "./help.ts";
 import { first, type Release, releases } from "./release.ts";
 
@@ -13,11 +13,9 @@ const helpOf = (command: Command): string[] => [
   ...command.commands.flatMap((each) => helpOf(each)),
 ];
 /** What the program says of itself; `--version` is known to nothing else. */
-const overview = execFileSync(
-  process.execPath,
-  ["--import", "tsx", fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url)), "help", "--all"],
-  { encoding: "utf8" },
-);
+const overview = execFileSync(process.execPath, [...programArguments("src/cli/main.ts"), "help", "--all"], {
+  encoding: "utf8",
+});
 
 const promised = (release: Release) =>
   release

@@ -3,7 +3,6 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { readBackup } from "../../src/api/client/backup-file.ts";
@@ -14,14 +13,13 @@ import { isDerived } from "../../src/features/datasets/options/data.ts";
 import { revisionsOf } from "../../src/features/rollouts/state/revisions.ts";
 import { silentLog } from "../../src/util/log.ts";
 import { until } from "../core/raft/loopback.ts";
+import { programArguments } from "../runner/compiled.ts";
 import { lacking } from "./lacking.ts";
 import { releases, releasesWith } from "./release.ts";
 
-const main = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
-
 for (const { commit, version, index, term, path, listed, state } of releases)
   test(`${commit}: snapshot show lists the contents of the cluster`, () => {
-    const asked = ["--import", "tsx", main, "snapshot", "show", path("snapshot"), "--json"];
+    const asked = [...programArguments("src/cli/main.ts"), "snapshot", "show", path("snapshot"), "--json"];
     const shown = JSON.parse(execFileSync(process.execPath, asked, { encoding: "utf8" }));
     assert.equal([shown.index, shown.term, shown.version], [index, term, version]);
     const units = listed("unit-files").map(({ unit, hash, dstate, machine }) => ({

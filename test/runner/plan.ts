@@ -4,12 +4,15 @@ import {
   ciRigFiles,
   clientPaths,
   linuxClientFiles,
+  longFiles,
   sharingFiles,
   slowFiles,
   solitaryFiles,
   uncompiledFiles,
+  waitingFiles,
 } from "../tiers.ts";
-import { compiledPath, filesBelow } from "./compile.ts";
+import { filesBelow } from "./compile.ts";
+import { compiledPath } from "./compiled.ts";
 import type { Job } from "./job.ts";
 import { uncheckedScripts } from "./unchecked-scripts.ts";
 
@@ -17,13 +20,15 @@ import { uncheckedScripts } from "./unchecked-scripts.ts";
 export interface Stage {
   readonly atOnce: number;
   readonly jobs: readonly Job[];
-  /** These run one after another beside the jobs, on the CPU time that rigs leave unused. */
+  /** These run one after another beside the jobs. */
   readonly background?: readonly Job[];
 }
 
 const CORES = availableParallelism();
 const RIGS_AT_ONCE = Math.min(CORES, 2);
 const TSX = [process.execPath, "--import", "tsx"] as const;
+/** Most files end before optimized code repays its compilation. Later versions of Node lack the option. */
+const LATE_OPTIMIZER = process.version.startsWith("v20.") ? ["--interrupt-budget=2000000"] : [];
 
 const isRigFile = (file: string): boolean => file.startsWith("test/e2e/");
 const testFiles = filesBelow("test", ".test.ts");
@@ -45,10 +50,12 @@ function fileJob(file: string, isCompiled = false): Job {
     ? ["--import", "./test/runner/seed.mjs"]
     : [];
   const argv: Job["argv"] = isCompiled
-    ? [process.execPath, ...seed, compiledPath(file)]
+    ? [process.execPath, ...(longFiles.includes(file) ? [] : LATE_OPTIMIZER), ...seed, compiledPath(file)]
     : [...TSX, ...seed, file];
   return { name: file, argv, kind: "tests", needsMachines: isRigFile(file) };
 }
+
+const plainJob = (file: string): Job => fileJob(file, !uncompiledFiles.includes(file));
 
 const tool = (name: string, ...argv: Job["argv"]): Job => ({
   name,
@@ -111,8 +118,11 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
           // Features add fields to the core's types. Without them, any use of such a field in the core is an error.
           tool("types of the core alone", "node_modules/.bin/tsc", "--noEmit", "-p", "src/core"),
           tool("types of the web UI", "node_modules/.bin/tsc", "--noEmit", "-p", "src/page"),
-          ...filesOf.plain.map((file) => fileJob(file, !uncompiledFiles.includes(file))),
+          ...[...new Set([...longFiles, ...filesOf.plain])]
+            .filter((file) => !waitingFiles.includes(file))
+            .map(plainJob),
         ],
+        background: waitingFiles.map(plainJob),
       },
     ],
   },
@@ -121,7 +131,7 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
     stages: () => [
       inTurn(
         program("test/runner/setup.ts"),
-        tool("shellcheck", "shellcheck", ".ci/run", ...scripts),
+
         onMachines("test/tools/demo/demo.ts"),
       ),
       ...fileStages(
@@ -131,7 +141,10 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
           onMachines("test/tools/conformance/main.ts"),
           onMachines(`test/tools/soak/main.ts ${shortWalk}`),
         ],
-        [program("test/tools/sim/main.ts --scenes --seeds 2")],
+        [
+          tool("shellcheck", "shellcheck", ".ci/run", ...scripts),
+          program("test/tools/sim/main.ts --scenes --seeds 2"),
+        ],
       ),
     ],
   },

@@ -15,7 +15,7 @@ import { artifactOf } from "../../../src/features/artifacts/options.ts";
 import { expectRunnableOn } from "../../../src/features/artifacts/requests.ts";
 import { describeError } from "../../../src/util/error.ts";
 import { missing, testUnless } from "../../needs.ts";
-import { localStore } from "./local-store.ts";
+import { scratchStore } from "./local-store.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "flotilla-artifacts-"));
 test.after(() => rmSync(directory, { recursive: true }));
@@ -25,7 +25,7 @@ const outcomeOf = (work) => work.then(() => "accepted", describeError);
 /** What the client and a machine say to the file that `script` prints. `@` in `lines` stands for the artifact. */
 async function judge(name, script, lines) {
   const cwd = mkdtempSync(join(directory, "build-"));
-  const store = localStore(join(cwd, "store"));
+  const store = scratchStore(join(cwd, "store"));
   const prepare = "mkdir -p top/bin; echo '#!/bin/sh' >top/bin/run; chmod +x top/bin/run";
   execFileSync("sh", ["-ec", `${prepare}; { ${script}; } >${name}`], { cwd });
   const bytes = readFileSync(join(cwd, name));

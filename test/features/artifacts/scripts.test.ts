@@ -7,7 +7,7 @@ import { buffer } from "node:stream/consumers";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { PIECE_BYTES } from "../../../src/features/artifacts/scripts/store.ts";
-import { localStore } from "./local-store.ts";
+import { scratchStore } from "./local-store.ts";
 
 const test = suite("artifact store");
 const hashOf = (bytes) => createHash("sha256").update(bytes).digest("hex");
@@ -19,7 +19,7 @@ const codeOf = (promise) =>
 
 test.before.each((context) => {
   const directory = mkdtempSync(join(tmpdir(), "flotilla-artifacts-"));
-  const store = localStore(`${directory}/store`);
+  const store = scratchStore(`${directory}/store`);
   const put = async (bytes, isArchive = false) => {
     const hash = hashOf(bytes);
     for (let offset = 0; offset < bytes.length; offset += PIECE_BYTES)

@@ -19,7 +19,7 @@ import { PIECE_BYTES } from "../../../src/features/artifacts/scripts/store.ts";
 import { systemClock } from "../../../src/util/clock.ts";
 import { served } from "../../api/served.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
-import { localStore } from "./local-store.ts";
+import { scratchStore } from "./local-store.ts";
 import { sshStore } from "./ssh-store.ts";
 
 const test = suite("artifact transfers");
@@ -214,7 +214,7 @@ test("a stream succeeds although another transfer of the file overtakes it", asy
   async function* slowly() {
     yield bytes.subarray(0, PIECE_BYTES);
     await waitUntil(LIMIT_MS, "the stream has begun", () => filesOn(member).length > 0);
-    await localStore(member.directory).receive(hash, bytes.length, [bytes]);
+    await scratchStore(member.directory).receive(hash, bytes.length, [bytes]);
     yield bytes.subarray(PIECE_BYTES);
   }
   await member.store.receive(hash, bytes.length, slowly());
