@@ -122,6 +122,8 @@ export class FakeCluster {
 
   async stop(): Promise<void> {
     for (const timer of this.#timers) clearTimeout(timer);
+    // The timer of an abandoned long poll would keep the process alive.
+    for (const wake of this.#wakers) wake();
     this.#server.close();
     this.#server.closeAllConnections();
     await rm(this.#directory, { recursive: true });

@@ -18,7 +18,7 @@ const shortfall = (kind: "failed" | "waiting"): UnitFailure => {
   const verdict = kind === "failed" ? { kind, afterMs: 0, on } : { kind };
   return {
     name: "x.service",
-    unit: { machine, observed: [on] },
+    unit: { name: "x.service", machine, observed: [on] },
     verdict,
     isLate: kind === "waiting",
   } as never;
