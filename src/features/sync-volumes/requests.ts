@@ -1,5 +1,4 @@
 import type { Command } from "../../core/cluster/command.ts";
-import { untilObserved } from "../../core/leader/first-observation.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { TURN_UNITS } from "../../core/leader/requests/given-unit.ts";
 import type { Preparation, RequestHooks, Submission } from "../../core/leader/requests/hooks.ts";
@@ -7,6 +6,7 @@ import { unmatchedMetadata } from "../../core/schedule/constraint.ts";
 import type { View } from "../../core/schedule/view.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { formatSize } from "../../core/unit/values.ts";
+import { sleep } from "../../util/clock.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { formerLayout } from "../datasets/decisions/layout.ts";
 import { volumeNameIn } from "../datasets/options/data.ts";
@@ -28,7 +28,7 @@ async function prepare({ leader, units }: Submission, kept: ReadonlySet<Unit>): 
       (unit.flotilla.data?.volumeBytes ? !isInVolume(unit) : declaredVolume(view, unit.name)),
   );
   if (changed.length > 0) {
-    await untilObserved(leader, [...view.state.machines.keys()]);
+    await untilConnected(leader);
     await syncVolumes.surveyAll();
   }
   const warnings = new Map<string, string>();
@@ -39,6 +39,18 @@ async function prepare({ leader, units }: Submission, kept: ReadonlySet<Unit>): 
     if (warning) warnings.set(unit.name, warning);
   }
   return { partsFor: () => [], unitsPerTurn: TURN_UNITS, warnings };
+}
+
+const CONNECT_MS_MAX = 10_000;
+
+/** A machine that was just added, or that a new leader has not reached yet, is no reason for a refusal. */
+async function untilConnected({ view, clock, controllers }: Leader): Promise<void> {
+  const endMs = clock.now() + CONNECT_MS_MAX;
+  const isConnecting = (): boolean =>
+    [...view.state.machines.values()].some(
+      ({ id, status }) => status !== "lost" && !controllers.get(id)?.link,
+    );
+  while (isConnecting() && clock.now() < endMs) await sleep(clock, 100);
 }
 
 /** Returns a warning if the volume will have only one copy. */

@@ -56,6 +56,8 @@ function neededSecondary(
   const { unit, phase, contents, primary, secondary, bytes } = volume;
   if (phase !== "mirrored" || contents !== "inside" || !secondary) return undefined;
   if (!isWanted(view, unit) || keepsCopies(view, unit)) return undefined;
+  // An unverified revision may be rolled back, together with its constraints.
+  if (view.catalog.group(unit).some((one) => view.state.units.get(one)?.trial)) return undefined;
   // A group runs only where all of its volumes are, so the others follow the first.
   const first = usesInGroup(view, unit).sort((a, b) => (a.name < b.name ? -1 : 1))[0]?.volume;
   if (first && first.unit !== unit) {

@@ -120,6 +120,7 @@ export async function connectSimulated(
       readPlatform: async () => "linux/amd64",
       findEscapes: async () => [],
       measureData: async () => "",
+      listData: async () => [],
       inspectPool: async () => undefined,
       mountUsers: async () => [],
       askResolver: async () => parseResolver(""),

@@ -127,7 +127,7 @@ const repairs = scripted([ledger], async (tools) => {
     judge.object("the copy with the lost writes is not kept");
 });
 
-/** Both disks fail, the service is destroyed and applied again, and all machines are rebooted. */
+/** Two failed disks, a destroy, a rolling reboot, a new constraint, a rename, and the way out of the volume and back. */
 const lifecycle = scripted([ledger], async (tools) => {
   const { world, operators, wait, expect, leader } = tools;
   const { mirrors, judge, clock } = world;
@@ -149,7 +149,35 @@ const lifecycle = scripted([ledger], async (tools) => {
 
   await operators.reboot(tools.machines, false, clock.now() + 60_000);
   await expect("stuck: the reboots do not end", () => !leader().view.state.rebootRound?.left.length, 600_000);
+  const [, , third] = await mirrored();
+
+  const apply = (text: string, name = MIRRORED) =>
+    operators.submit({ name, text }, "launched", clock.now() + 60_000);
+  await operators.desire(MIRRORED, "loaded", clock.now() + 60_000);
+  await apply(`${ledger.text}[X-Fleet]\nMachineID=${third.id}\n`);
+  await expect("stuck: the volume does not follow a constraint", () => tools.hostOf(ledger) === third);
+  await apply(ledger.text);
   await mirrored();
+
+  await operators.destroy(MIRRORED, clock.now() + 60_000);
+  const renamed = { ...ledger, name: "renamed.service" };
+  await apply(renamed.text, renamed.name);
+  await tools.serving(renamed);
+  const outside = {
+    ...renamed,
+    text: ledger.text.replace(/DataStandby=.*/, "DataBackup=/srv/backup"),
+    files: [{ kind: "file" as const, name: "restic.env", text: "RESTIC_PASSWORD=x\n" }],
+  };
+  await operators.submit(outside, "launched", clock.now() + 60_000);
+  await expect(
+    "stuck: the data do not leave",
+    () => record().contents === "outside" && mirrors.devices.size === 0,
+  );
+  await operators.rollback(renamed.name, clock.now() + 60_000);
+  await expect(
+    "stuck: the data do not return",
+    () => record().contents === "inside" && record().phase === "mirrored",
+  );
 });
 
 export const syncVolumeScripts = {
