@@ -13,7 +13,7 @@ const filesWith = (pattern) =>
     );
 
 test("no script runs `sync FILE`, which flushes every file system with uutils: use -d or -f", () =>
-  assert.equal(filesWith(/(?:^\s*|[;&|{] |then |do )sync (?:-- )?["$/.]/m), []));
+  assert.equal(filesWith(/(?:^\s*|[;&|{"] |then |do )sync (?:-- )?["$/.]/m), []));
 
 test("no script gives date a width for nanoseconds, which uutils ignores or misreads: cut %N", () =>
   assert.equal(filesWith(/\bdate .*%\dN/), []));

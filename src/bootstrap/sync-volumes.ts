@@ -46,7 +46,7 @@ async function declareNetwork(
   if (survey.hashes.has(privateNetworkFile) === isPrivate) return;
   const change = isPrivate ? 'mkdir -pm 755 "$1"; touch -d @0 "$2"' : 'rm "$2"';
   // The next bootstrap would restart a member whose configuration is newer than its start.
-  const script = `${change}; touch -d @0 "$1"; sync "$1"`;
+  const script = `${change}; touch -d @0 "$1"; sync -d "$1"`;
   if (!isDry) await runStep(connection, script, [configuration, privateNetworkFile]);
   report.changed(
     machine.name,

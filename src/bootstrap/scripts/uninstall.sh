@@ -115,7 +115,7 @@ remove_volumes() {
   for copy in "$copies"/*.*; do
     mkdir -p "$images"
     mv "$copy" "$images"
-    sync $copies "$images"
+    sync -d $copies "$images"
   done
 }
 

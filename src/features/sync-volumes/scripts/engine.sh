@@ -325,9 +325,9 @@ create_files() {
   rm -f "$new" "$directory/metadata.img" "$state/stored"
   store_record && allocate "$directory/data.img" $((order[bytes] + padding)) && allocate "$new" $(((33 + order[bytes] / 4096 / mib) * mib)) &&
     attempt "create DRBD's metadata" drbdmeta --force $((200 + order[number])) v08 "$new" flex-external create-md &&
-    attempt "write $new" sync "$new" "$directory/data.img" &&
+    attempt "write $new" sync -d "$new" "$directory/data.img" &&
     attempt "rename $new" mv "$new" "$directory/metadata.img" &&
-    attempt "write $directory" sync "$directory" $copies "${copies%/*}"
+    attempt "write $directory" sync -d "$directory" $copies "${copies%/*}"
 }
 
 grow_file() {
@@ -603,8 +603,11 @@ unmount_and_demote() {
 }
 
 release() {
-  local tries failure
-  ! systemctl -q is-active "flotilla-restore@$unit" || attempt "stop flotilla-restore@$unit" systemctl stop "flotilla-restore@$unit"
+  local tries failure restore=flotilla-restore@$unit
+  # A service whose data have left the volume keeps running.
+  if systemctl -q is-active "$restore" && [[ $(systemctl show -P Environment "$restore") == *"BACKUP_DIRECTORY=$mount_point/"* ]]; then
+    attempt "stop $restore" systemctl stop "$restore"
+  fi
   for ((tries = 0; tries < 10; tries++)); do
     failure=$(unmount_and_demote) && rm -f "$state/abandoned" && return
     kill_holders
@@ -712,6 +715,7 @@ converge() {
     take_down 200 || return
     update_permission
   fi
+  [ -z "$copy" ] || [ "$unit" = "${order[unit]}" ] || echo "$copy $number ${order[unit]}" >"$state/up"
   install_units
   drop_unwanted_connection || return
   ensure_disk
