@@ -55,6 +55,7 @@ test("only the machines that may run the project count", async ({ apply, cluster
   cluster.replica.state.machines.get("m2").metadata = { cpu: "arm" };
   const selected = await apply(0, { podman: on("amd64") }, "", "x-flotilla: { metadata: [cpu=arm] }");
   assert.match(selected, "--label=flotilla.platform=linux/arm64 --platform=linux/arm64");
+  assert.match(cluster.replica.state.units.get("shop-web.service").text, "MachineMetadata=cpu=arm");
   assert.not.match(selected, "cannot run on");
   assert.match(
     await apply(0, {}),

@@ -5,6 +5,7 @@ import type { PullPolicy } from "../../state.ts";
 import { type Container, convertService, replicasOf } from "./container.ts";
 import { readDependencies } from "./dependencies.ts";
 import { otherUserOf, readDeployedStorage } from "./deployed-storage.ts";
+import { keepsEarlierForm } from "./earlier.ts";
 import { createFindings, type Finding } from "./findings.ts";
 import { type Build, buildOf, ownPullPolicy } from "./images.ts";
 import { type Layout, planLayout } from "./layout.ts";
@@ -203,7 +204,13 @@ function convertGroup(
     .get("machine")
     .text([/^[\da-f]{32}$/, "an ID from flotillactl list-machines --full"]);
   unit.add("X-Fleet", "MachineID", machine ?? machineOfPaths);
-  const placed = [unit, ...containers.flatMap((one) => (one.replicas === undefined ? [] : one.unit))];
+  // A new container's image is delivered before the cluster knows its group, so it needs the constraint itself.
+  const placed = [
+    unit,
+    ...containers.flatMap((one) =>
+      one.replicas === undefined && keepsEarlierForm(project, one.unit.stem) ? [] : one.unit,
+    ),
+  ];
   for (const pair of extension.get("metadata").texts([/^[\w.-]+=[\w./:-]+$/, "a list of KEY=VALUE"]))
     for (const one of placed) one.add("X-Fleet", "MachineMetadata", pair);
   const members = containers.filter(({ replicas }) => replicas === undefined);
