@@ -19,8 +19,8 @@ log_bytes=$((64 * mib))
 padding=4096
 disk_options=(--fencing=resource-and-stonith --on-io-error=call-local-io-error
   --resync-rate=40M --c-plan-ahead=5 --c-fill-target=2M --c-min-rate=40M --c-max-rate=400M)
-# A silent peer is given up after 2 to 3 s, and one whose disk hangs after 6 s. Timeouts are in tenths of a second.
-net_options=(--protocol=C --ping-int=1 --ping-timeout=10 --timeout=9 --ko-count=7 --connect-int=1 --socket-check-timeout=2
+# A silent peer is given up after 1.5 to 2.5 s, and one whose disk hangs after 6 s. Timeouts are in tenths of a second.
+net_options=(--protocol=C --ping-int=1 --ping-timeout=5 --timeout=9 --ko-count=7 --connect-int=1 --socket-check-timeout=2
   --max-buffers=8000 --verify-alg=crc32c --cram-hmac-alg=sha256)
 declare -A order=([peer]='' [peer_copy]='')
 # Orders, tasks and event handlers run side by side, so each context has its own scratch files.
