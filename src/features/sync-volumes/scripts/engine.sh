@@ -206,6 +206,9 @@ lock() {
 install_helper() {
   local former
   [ -e /proc/drbd ] || attempt "load DRBD (run flotillactl bootstrap)" modprobe drbd || return
+  # With zero-copy sends, one page that the network still holds keeps DRBD from freeing all later ones. A rebuild that follows a
+  # lost connection can then use up the primary's memory.
+  echo 1 >/sys/module/drbd/parameters/disable_sendpage
   read -r former <$helper_parameter
   [ "$former" != $run/helper ] || return 0
   echo "$former" >$run/former-helper
