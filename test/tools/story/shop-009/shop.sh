@@ -3,6 +3,8 @@
 set -euo pipefail
 data=/var/lib/shop/mysql uploads=/srv/uploads
 settings=(--user=root --datadir="$data" --innodb-log-file-size=8M --innodb-buffer-pool-size=32M --innodb-use-native-aio=0)
+# The default of 8 TB exceeds the address space of user-mode-linux.
+settings+=(--loose-innodb-buffer-pool-size-max=32M)
 
 install() {
   [ ! -e $data.installed ] || return 0
