@@ -13,8 +13,9 @@ import { volumeNameIn } from "../datasets/options/data.ts";
 import type { VolumeCopy } from "../datasets/requests.ts";
 import { whyUnable } from "./decisions/establish.ts";
 import { declaredVolume, hasContents, roomOf, useOf, volumeNameOf } from "./decisions/hooks.ts";
+import { findCopy, type StoredCopy } from "./decisions/observations.ts";
 import { lastResort, whyWaiting } from "./decisions/status.ts";
-import { forcePromotion } from "./decisions/transitions.ts";
+import { forcePromotion, orderFor } from "./decisions/transitions.ts";
 import { imagePath } from "./scripts.ts";
 
 /** The service is down while its data move into a volume or out of it, so a move that cannot succeed must not begin. */
@@ -140,7 +141,32 @@ function acceptVolumeLoss({ view, syncVolumes, clock }: Leader, unit: string): C
   };
 }
 
-async function volumeCopies({ view, syncVolumes }: Leader, unit: string): Promise<VolumeCopy[]> {
+const DOWN_MS_MAX = 60_000;
+
+/** A volume goes down some time after its service was destroyed. */
+async function deleteWhenDown({ view, syncVolumes, clock }: Leader, copy: StoredCopy): Promise<void> {
+  const { name, machine, id } = copy;
+  const isInUse = (): boolean => {
+    const volume = view.state.syncVolumes.get(name);
+    return (
+      (volume && orderFor(volume, machine)?.copy.id) === id ||
+      findCopy(syncVolumes.observe(name), name, copy)?.isUp === true
+    );
+  };
+  for (const endsMs = clock.now() + DOWN_MS_MAX; isInUse(); await sleep(clock, 250))
+    if (clock.now() > endsMs)
+      throw new FlotillaError(
+        "dataset-in-use",
+        `${imagePath(copy)} on machine ${machine} is still in use and was not deleted`,
+        {
+          hint: "try again when the service has stopped; see flotillactl cluster status",
+        },
+      );
+  await syncVolumes.deleteCopy(copy);
+}
+
+async function volumeCopies(leader: Leader, unit: string): Promise<VolumeCopy[]> {
+  const { view, syncVolumes } = leader;
   const name = volumeNameOf(view, unit);
   if (name === undefined) return [];
   await syncVolumes.surveyAll();
@@ -163,7 +189,7 @@ async function volumeCopies({ view, syncVolumes }: Leader, unit: string): Promis
       role: roleOf(id),
       path: imagePath({ name, id }),
       bytes: stored?.bytes ?? null,
-      remove: stored && (() => syncVolumes.deleteCopy(stored)),
+      remove: stored && (() => deleteWhenDown(leader, stored)),
     };
   });
 }

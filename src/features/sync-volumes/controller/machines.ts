@@ -159,8 +159,9 @@ async function sendOrder(
     epoch,
     bytes,
     count: last?.epoch === epoch ? last.count + 1 : 1,
-    dueMs: clock.now() + STEADY_MS,
+    dueMs: Number.POSITIVE_INFINITY,
   };
+  const beganMs = clock.now();
   session.turns.set(name, turn);
   try {
     const report = parseReport(
@@ -168,7 +169,10 @@ async function sendOrder(
     );
     session.reports.set(name, report);
     const isSteady = report.peerDisk === "current" && order.isMounted === (report.mount === "yes");
-    if (!isSteady) turn.dueMs = Math.min(turn.dueMs, clock.now() + CHANGING_MS * Math.ceil(turn.count / 3));
+    const pauseMs = isSteady ? STEADY_MS : Math.min(STEADY_MS, CHANGING_MS * Math.ceil(turn.count / 3));
+    // Orders run with the priority of the lease, so repeating them must not keep an overloaded machine busy.
+    const restMs = turn.count > 2 ? Math.min(4 * (clock.now() - beganMs), SURVEY_MS) : 0;
+    turn.dueMs = Math.min(turn.dueMs, clock.now() + Math.max(pauseMs, restMs));
     // A new or larger copy has taken some of the machine's room.
     if (last?.bytes !== bytes) session.surveyDueMs = 0;
   } catch (error) {

@@ -1,4 +1,4 @@
-import { acceptDataLoss } from "../../../../../src/features/datasets/requests.ts";
+import { acceptDataLoss, volumeCopiesOf } from "../../../../../src/features/datasets/requests.ts";
 import { isRedundant, MIRRORED } from "../mirrors.ts";
 import { ledger } from "../themes/sync-volumes.ts";
 import { scripted, type Tools } from "./script.ts";
@@ -178,6 +178,10 @@ const lifecycle = scripted([ledger], async (tools) => {
     "stuck: the data do not return",
     () => record().contents === "inside" && record().phase === "mirrored",
   );
+
+  await operators.destroy(renamed.name, clock.now() + 60_000);
+  for (const { remove } of await volumeCopiesOf(leader(), renamed.name)) await remove?.();
+  if (mirrors.images.size > 0) judge.object("copies cannot be deleted right after a destroy");
 });
 
 export const syncVolumeScripts = {
