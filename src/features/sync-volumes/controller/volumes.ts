@@ -150,16 +150,21 @@ export function followVolumes(leader: Leader): SyncVolumes {
 
 function createObserver(leader: Leader): SyncVolumes["observe"] {
   const { view, clock } = leader;
-  const progress = new Map<string, { stage: string; leftBytes: number; atMs: number }>();
+  const progress = new Map<string, { stage: string; unsynced: (number | undefined)[]; atMs: number }>();
   const stalledMs = (name: string): number => {
     const { phase, access, primary, secondary } = view.state.syncVolumes.get(name) ?? {};
     const own = leader.syncVolumes.reportOf(name, primary?.machine ?? "");
     const stage = [phase, access, primary?.id, secondary?.id, own?.disk].join();
-    const leftBytes = own?.peerDisk === "partial" ? own.unsyncedBytes : Number.POSITIVE_INFINITY;
+    // The secondary's figure counts too, because an overloaded primary may be slow to report.
+    const other = leader.syncVolumes.reportOf(name, secondary?.machine ?? "");
+    const unsynced = [own, other].map((report) => report?.peerDisk && report.unsyncedBytes);
     const last = progress.get(name);
-    if (last?.stage === stage && last.leftBytes <= leftBytes) return clock.now() - last.atMs;
-    progress.set(name, { stage, leftBytes, atMs: clock.now() });
-    return 0;
+    const hasShrunk = unsynced.some(
+      (bytes, side) => bytes !== undefined && bytes < (last?.unsynced[side] ?? 0),
+    );
+    const atMs = last?.stage === stage && !hasShrunk ? last.atMs : clock.now();
+    progress.set(name, { stage, unsynced, atMs });
+    return clock.now() - atMs;
   };
   return (name: string): Observations => ({
     stalledMs: stalledMs(name),
