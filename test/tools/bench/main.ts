@@ -12,6 +12,7 @@ import { blips } from "./blips.ts";
 import { changes } from "./changes.ts";
 import { copies, copiesParts } from "./copies.ts";
 import { dataset } from "./dataset.ts";
+import { drbdMemory } from "./drbd-memory.ts";
 import { election } from "./election.ts";
 import { type Figure, figureOf, formatFigures } from "./figure.ts";
 import { apply300, help, list100, list1000 } from "./list.ts";
@@ -65,11 +66,12 @@ const benches: Readonly<Record<string, Bench>> = {
   memory: memoryBench,
 };
 
-/** Parts of those benchmarks that can also run alone. */
+/** Parts of those benchmarks that can also run alone, and benchmarks that run only by name. */
 const parts: Readonly<Record<string, Bench>> = {
   ...takeovers,
   ...pressures,
   ...copiesParts,
+  ...drbdMemory,
   "dataset-1": dataset(1),
   "dataset-sync": syncVolume,
   "postgresql-alone": postgresqlAlone,

@@ -6,8 +6,8 @@ import { attachPort, bridgeOf, farBridgeOf, setCable, setWays } from "./network.
 import { consoleTail, cutPower, powerOn, supervisorPid, sweep } from "./power.ts";
 import { waitUntil } from "./process.ts";
 
-/** Whose kernel a machine runs on: the host's (systemd-nspawn), or one of its own (user-mode-linux). */
-export type Kernel = "host" | "own";
+/** Whose kernel a machine runs on: the host's (systemd-nspawn), one of its own (user-mode-linux), or Debian's (QEMU). */
+export type Kernel = "host" | "own" | "debian";
 
 /** What the host needs to know to run a machine, and how it gets at what is in it. */
 export interface Chassis {
@@ -86,7 +86,7 @@ export interface Machine extends Identity {
   exec(...argv: string[]): Promise<string>;
 }
 
-const BOOT_LIMIT_MS = { host: 60_000, own: 400_000 } as const;
+const BOOT_LIMIT_MS = { host: 60_000, own: 400_000, debian: 400_000 } as const;
 const SHUTDOWN_LIMIT_MS = 90_000;
 
 /** Whether an SSH server shows its banner at `address` within a second. */

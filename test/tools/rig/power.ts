@@ -53,7 +53,7 @@ export function cutPower({ directory, fullName, kernel }: Chassis): void {
   const nspawn = nspawnPid(directory);
   try {
     // A machine with its own kernel has its own page cache.
-    if (kernel === "own" || nspawn === undefined) return;
+    if (kernel !== "host" || nspawn === undefined) return;
     // No process may see its disk fail, and none may exit yet: the last one would unmount the disks, which syncs them.
     haltCgroup(fullName);
     if (!discardUnsynced(directory, initPid(directory)) && nspawnPid(directory) === nspawn)

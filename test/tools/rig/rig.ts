@@ -30,6 +30,7 @@ import {
   type Trait,
   traitsOfJumpHost,
 } from "./profile.ts";
+import { makeQemuDisk, type QemuOptions, qemuChassis, qemuPackages } from "./qemu.ts";
 import { ownerOf, removeAbandonedRigs, removeRig, rigDirectory } from "./remove.ts";
 import { removeRootDisk, rootImageOf } from "./root-disk.ts";
 import { openStorage, type Storage } from "./storage.ts";
@@ -78,9 +79,11 @@ export interface RigOptions {
   readonly bootClockOffsetsS?: readonly number[];
   /**
    * Whose kernel each machine runs on, m1 first: the host's, unless said otherwise. Those with a kernel of their own boot in
-   * some 20 s, want `umlPackage` on the host, and see neither `binds` nor the shared storage.
+   * some 20 s, want `umlPackage` on the host if "own", and see neither `binds` nor the shared storage.
    */
   readonly kernels?: readonly Kernel[];
+  /** Settings of the machines on Debian's kernel, m1 first. */
+  readonly qemu?: readonly QemuOptions[];
   /** Further arguments of systemd-nspawn, m1 first. */
   readonly nspawnArguments?: readonly (readonly string[])[];
   /** The size of each machine's root disk, which is sparse. */
@@ -107,14 +110,18 @@ interface Plan {
   readonly options: Omit<RigOptions, "say"> & Required<Pick<RigOptions, "releases" | "profile">>;
 }
 
-const allPackages = ({ packages = [], profile }: Plan["options"]): string[] => [
+const allPackages = ({ packages = [], profile, kernels }: Plan["options"], index: number): string[] => [
+  ...(kernels?.[index] === "debian" ? qemuPackages : []),
   ...packages,
   ...packagesOf(profile),
 ];
 
+const releaseOf = ({ releases }: Plan["options"], index: number): Release =>
+  releases[index % releases.length] as Release;
+
 /** What the machine with this index begins with. */
 const imageOf = (options: Plan["options"], index: number): string =>
-  baseImage(options.releases[index % options.releases.length] as Release, allPackages(options));
+  baseImage(releaseOf(options, index), allPackages(options, index));
 
 const jumpHostImage = ({ releases }: Plan["options"]): string => baseImage(releases[0] as Release);
 
@@ -196,16 +203,19 @@ function assemble(plan: Plan): Rig {
       sizeGb: options.diskGb ?? DEFAULT_DISK_GB,
     });
     const common = { directory: machineDirectory, fullName: `fl${number}${slot}`, name };
-    const chassis =
-      options.kernels?.[index] === "own"
-        ? umlChassis({ ...common, address, keyFile, knownHostsFile })
-        : nspawnChassis({
-            ...common,
-            baseImage: index < 0 ? jumpHostImage(options) : imageOf(options, index),
-            nspawnArguments: [...bindArguments, ...(options.nspawnArguments?.[index] ?? [])],
-            bootClockOffsetS: options.bootClockOffsetsS?.[index],
-            hasCgroupV2: options.hasCgroupV2 === true,
-          });
+    const guest = { ...common, address, keyFile, knownHostsFile };
+    const chassis = {
+      own: () => umlChassis(guest),
+      debian: () => qemuChassis({ ...guest, ...options.qemu?.[index] }),
+      host: () =>
+        nspawnChassis({
+          ...common,
+          baseImage: index < 0 ? jumpHostImage(options) : imageOf(options, index),
+          nspawnArguments: [...bindArguments, ...(options.nspawnArguments?.[index] ?? [])],
+          bootClockOffsetS: options.bootClockOffsetsS?.[index],
+          hasCgroupV2: options.hasCgroupV2 === true,
+        }),
+    }[options.kernels?.[index] ?? "host"]();
     return machineIn(chassis, number, address, identity, profile.length > 0);
   };
   const machines = Array.from({ length: options.machines }, (_, index) => machineAt(index));
@@ -278,7 +288,8 @@ export async function openRig(options: RigOptions): Promise<Rig> {
     const directory = rigDirectory(name);
     mkdirSync(directory, { recursive: true, mode: 0o700 });
     writePidFile(`${directory}/owner.pid`, process.pid);
-    for (const release of new Set(kept.releases)) await buildBase(say, release, allPackages(kept));
+    for (let index = 0; index < machines; index++)
+      await buildBase(say, releaseOf(kept, index), allPackages(kept, index));
     const number = claimNumber(name, options.subnet);
     const subnet = options.subnet ?? subnetOf(number);
     writeFileSync(`${directory}/rig.json`, JSON.stringify({ number, subnet, options: kept } satisfies Plan));
@@ -287,11 +298,14 @@ export async function openRig(options: RigOptions): Promise<Rig> {
     const rig = assemble({ number, subnet, options: kept });
     if (profile.length > 0) await applyProfile(rig, { number, subnet, options: kept });
     for (const machine of everyMachine(rig)) machine.heal();
-    const withKernels = rig.machines.filter(({ kernel }) => kernel === "own");
+    const withKernels = rig.machines.filter(({ kernel }) => kernel !== "host");
     if (withKernels.length > 0) say("making the disks of the machines with kernels of their own");
     await Promise.all(
       withKernels.map((machine) =>
-        makeUmlDisk({ ...machine, baseImage: imageOf(kept, rig.machines.indexOf(machine)) }),
+        (machine.kernel === "own" ? makeUmlDisk : makeQemuDisk)({
+          ...machine,
+          baseImage: imageOf(kept, rig.machines.indexOf(machine)),
+        }),
       ),
     );
     if (options.isOff !== true) await Promise.all(everyMachine(rig).map((machine) => machine.boot()));

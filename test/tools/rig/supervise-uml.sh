@@ -1,5 +1,5 @@
 #!/bin/bash
-# Boots one machine of user-mode-linux, and boots it again when it asks for a reboot: by itself it would, and not get its link
+# Boots one machine of user-mode-linux or QEMU, and boots it again when it asks for a reboot: by itself it would, and not get its link
 # back. The link has the name that the host's end of any machine's link has. Whoever cuts the power kills this process group,
 # then the machine's cgroup.
 # usage: supervise-uml.sh MACHINE_DIR PORT "CGROUP..." LINUX_COMMAND...
@@ -15,12 +15,12 @@ while :; do
   echo "== boot $(date +%T.%3N) on $(<"$dir/bridge")"
   (
     for cgroup in "${cgroups[@]}"; do echo $BASHPID >"$cgroup/cgroup.procs" || exit 1; done
-    exec "$@" noreboot
+    exec "$@"
   ) &
   wait $!
   rc=$?
   rm -f "$dir/seen/boot_id"
-  # A restart in an emergency says nothing; a kernel that cannot boot exits with 1.
-  [ $rc = 0 ] && ! tail -n 5 "$dir/console.log" | grep -qE 'reboot: (System halted|Power down)' || break
+  # A restart in an emergency says nothing; a kernel that cannot boot exits with 1, or ends its panic with its offset.
+  [ $rc = 0 ] && ! tail -n 5 "$dir/console.log" | grep -qE 'reboot: (System halted|Power down)|Kernel Offset' || break
 done
 echo "== off ($rc) $(date +%T.%3N)"

@@ -142,7 +142,7 @@ export function umlChassis(o: {
         `hostfs=${directory}/seen`,
       ],
       ...[`ubda=${directory}/disk`, `ubdb=${directory}/data`, "root=/dev/ubda", "rw", card, "net.ifnames=0"],
-      ...["con0=null,fd:1", "con=null", "ssl=null", "loglevel=5", "systemd.show_status=0"],
+      ...["con0=null,fd:1", "con=null", "ssl=null", "loglevel=5", "systemd.show_status=0", "noreboot"],
     ],
     bootId: () => {
       if (!existsSync(`${directory}/seen/boot_id`)) return undefined;
