@@ -90,6 +90,16 @@ function warningsOf(machine: ListedMachine, facts: MachineFacts): MachineProblem
       message: `faults in mv, cp and date of uutils ${facts.earlyUutils} break upgrades of members, and some backups and restores`,
       hint: "use GNU coreutils, or a current release of uutils",
     });
+  if (facts.selinuxEnforce === "1")
+    warnings.push({
+      message: "SELinux is enforcing, and Flotilla is untested on such a system",
+      hint: "if a unit or a command fails, look for denials with `ausearch -m avc -ts recent`",
+    });
+  if (facts.cgroupControllers?.split(" ").includes("memory") === false)
+    warnings.push({
+      message: "the kernel has no memory controller, so MemoryMax= and mem_limit have no effect",
+      hint: "add cgroup_enable=memory to the kernel's command line (/boot/firmware/cmdline.txt on a Raspberry Pi), and reboot",
+    });
   const clockPpm = clockPpmOf(machine, facts);
   if (clockPpm > usualClockPpm)
     warnings.push({

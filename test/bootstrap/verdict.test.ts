@@ -35,6 +35,9 @@ const judge = (more: Partial<MachineFacts>, of: Partial<ListedMachine> = {}) => 
 test("a good machine", () => assert.equal(judge({}), []));
 
 test("an early release of uutils draws a warning", () => {
+  assert.match(judge({ selinuxEnforce: "1" }).join(), /^warning: SELinux is enforcing/);
+  assert.match(judge({ cgroupControllers: "cpu pids" }).join(), /^warning: .* no memory controller/);
+  assert.equal(judge({ selinuxEnforce: "0", cgroupControllers: "cpu memory pids" }), []);
   assert.match(judge({ earlyUutils: "0.0.30" }).join(), /^warning: .* uutils 0\.0\.30 break upgrades/);
 });
 

@@ -10,6 +10,7 @@ import { withBridges } from "./scripts/bridges.ts";
 import { withCurrentWait } from "./scripts/earlier-waits.ts";
 import { maintainFirewall } from "./scripts/firewall.ts";
 import { imageInstaller } from "./scripts/image.ts";
+import { withKernelSupport } from "./scripts/kernel.ts";
 import { withPruneRecovery } from "./scripts/pruned.ts";
 
 /** Where distributions put podman's generator. */
@@ -115,6 +116,6 @@ export const hooks: ScriptHooks = {
   operations,
   bundleInstaller: imageInstaller,
   extendUnit: (view, record, machine) => ({
-    record: withPruneRecovery(view, withBridges(view, withCurrentWait(record), machine)),
+    record: withPruneRecovery(view, withBridges(view, withKernelSupport(withCurrentWait(record)), machine)),
   }),
 };

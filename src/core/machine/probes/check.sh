@@ -17,6 +17,8 @@ for d in /sys/fs/cgroup/unified /sys/fs/cgroup; do
   for s in $d/init.scope $d/system.slice; do [ -e $s/cgroup.kill ] && { say cgroup-kill $d; break; }; done
   break
 done
+say selinux-enforce "$(cat /sys/fs/selinux/enforce 2>/dev/null)"
+systemd-detect-virt -qc 2>/dev/null || say cgroup-controllers "$(cat /sys/fs/cgroup/cgroup.controllers 2>/dev/null)"
 sshd -T ${1:+-C "$1"} 2>/dev/null | tr A-Z a-z | sed -n 's/^\(allowstreamlocalforwarding\|allowtcpforwarding\|disableforwarding\|maxsessions\) /sshd-\1 /p'
 say sshd-maxsessions-at "$(grep -Hinr '^[[:space:]]*MaxSessions' /etc/ssh/sshd_config /etc/ssh/sshd_config.d 2>/dev/null | cut -d: -f1,2 | paste -sd ' ')"
 for u in systemd-timesyncd chronyd chrony ntpsec ntpd ntp openntpd; do

@@ -25,6 +25,10 @@ const factsSchema = z.object({
   node: z.string().optional(),
   /** Where cgroup v2 is mounted with cgroup.kill (Linux 5.14 and later); without it no exclusive unit can be fenced. */
   cgroupKill: z.string().optional(),
+  /** "cpu io memory pids". Undefined with cgroup v1, and in a container. */
+  cgroupControllers: z.string().optional(),
+  /** "1" if SELinux is enforcing, and "0" if it is permissive. */
+  selinuxEnforce: z.string().optional(),
   /** Whether these facts were gathered as root. Other users need sudo for that. */
   isRoot: z.boolean(),
   /** sudo refuses to run without a terminal. */

@@ -159,6 +159,12 @@ unpack() {
   chmod -R u=rwX,go=rX,a-s "$1"
 }
 
+# SELinux does not let systemd run a file with the label of /var/lib. A file system that is mounted with context= refuses labels.
+label_programs() {
+  [ -e /sys/fs/selinux/enforce ] && findmnt -no OPTIONS -T "$1" | grep -qw seclabel || return 0
+  find "$1" -type f -perm -u+x -exec chcon system_u:object_r:bin_t:s0 {} +
+}
+
 # install_as NAME archive|file
 install_as() {
   lock
@@ -171,6 +177,7 @@ install_as() {
     ln "$directory/.file" "$new"
   fi
   expect_processor "$new"
+  label_programs "$new"
   durable_rename "$new" "$directory/$1"
 }
 

@@ -150,9 +150,18 @@ other_volumes() {
     install -d -m 0700 "${below%/anonymous/*}"
     kept=$below/$(printf %s "${target#/}" | sed 's/[+,]/,&/g; s|/|+|g')
     (volume "$kept" "$option" "$target")
-    options="$options --volume=$kept:$target"
+    options="$options --volume=$kept:$target:z"
   done 8<"$RUNTIME_DIRECTORY/@declared"
   echo "OTHER_VOLUMES=${options# }" >"$RUNTIME_DIRECTORY/@volumes"
+}
+
+# memory_options OPTION... drops the limits if the kernel has no memory controller, as Docker does. With them, crun would fail.
+memory_options() {
+  if ! grep -qw memory /sys/fs/cgroup/cgroup.controllers; then
+    echo "<4>Ignoring $*: this machine's kernel has no memory controller; boot it with cgroup_enable=memory" >&2
+    set --
+  fi
+  echo "MEMORY_OPTIONS=$*" >"$RUNTIME_DIRECTORY/@memory"
 }
 
 # install_file SOURCE TARGET MODE [OWNER]

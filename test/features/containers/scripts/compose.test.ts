@@ -103,7 +103,7 @@ test("a VOLUME of the image gets a directory unless it is mounted, and stops a r
   assert.is(call("other_volumes", "--image=db", below, "/mounted"), "0");
   assert.is(
     readFileSync(`${runtime}/@volumes`, "utf8"),
-    `OTHER_VOLUMES=--volume=${below}/var+a,+b:/var/a+b\n`,
+    `OTHER_VOLUMES=--volume=${below}/var+a,+b:/var/a+b:z\n`,
   );
   assert.is(readFileSync(`${below}/var+a,+b/seed`, "utf8"), "seed");
   assert.match(
