@@ -47,7 +47,7 @@ export const sharingFiles = inFolder(
 /** Nothing runs beside these: they time the fence, need an idle host, or inspect all rigs of the host. */
 export const solitaryFiles = inFolder(
   "test/e2e",
-  "failover/lease failover/leader-change machine/rig units/resolver",
+  "failover/lease failover/leader-change machine/kernel machine/rig storage/sync-wireguard units/resolver",
 );
 
 /** These import TypeScript by an absolute path, so `npm test` runs them under tsx instead of compiling them. */

@@ -71,7 +71,11 @@ test("without a memory controller, bootstrap warns, and a container runs without
   const { code, stderr } = await apply("small", m2, { web: "mem_limit: 32m, mem_reservation: 16m" });
   assert.is(code, 0, stderr);
   assert.match(await journalOf(m2, "small-web"), /Ignoring --memory=32m.*signal=sent/s);
-  assert.equal(bootstrapOutput.match(/\bm\d(?=.*no memory controller)/g), ["m2"], bootstrapOutput);
+  assert.equal(
+    [...new Set(bootstrapOutput.match(/\bm\d(?=.*no memory controller)/g))],
+    ["m2"],
+    bootstrapOutput,
+  );
   const control = "podman run --rm --network=none --memory=32m $(podman images -q | head -n 1) sh -c :";
   assert.match(await m2.exec("sh", "-c", control).catch(String), /crun: .*memory/);
 });

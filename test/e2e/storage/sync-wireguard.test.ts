@@ -1,0 +1,139 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { connect } from "node:net";
+import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { areAllReady } from "../../tools/rig/cluster.ts";
+import { installPackages } from "../../tools/rig/install.ts";
+import type { Machine } from "../../tools/rig/rig.ts";
+import { until } from "../../tools/story/telling.ts";
+import { LIMIT_MS, openKernelCluster } from "../fixtures/debian-kernel.ts";
+import { describeSyncCluster } from "../fixtures/sync-cluster.ts";
+
+// A Compose project with a synchronous volume fails over on Debian's kernel. No other kernel of the rig has WireGuard.
+
+const site = await openKernelCluster(import.meta.url, {
+  packages: ["drbd-utils", "xfsprogs", "wireguard-tools"],
+});
+await installPackages(console.log, [{ name: "tcpdump", provides: "tcpdump" }]);
+const { cluster, workers } = site;
+
+const composeFile = `
+x-flotilla: { standby: sync 512M }
+services:
+  server:
+    build: image
+    command: nc -ll -p 7000 -e sh /server
+    ports: ["7000:7000"]
+    volumes: ["./server:/server:ro", "data:/data"]
+volumes: { data: }
+`;
+/** Echoes each line once it is on disk. */
+const server =
+  'while read -r line; do echo "$line" >>/data/log && sync /data/log /data && echo "$line"; done\n';
+
+const RECORD = "confidential-record";
+const acknowledged: string[] = [];
+let sent = 0;
+
+/** Waits for 100 acknowledged writes, and keeps writing while `action` runs. */
+async function whileWriting({ address }: Machine, action?: () => Promise<void>): Promise<void> {
+  const socket = connect(7000, address);
+  const send = (): boolean => socket.write(`${RECORD}-${sent++}\n`);
+  const lines = createInterface(socket).on("line", (line) => {
+    acknowledged.push(line);
+    send();
+  });
+  const goal = acknowledged.length + 100;
+  send();
+  try {
+    await Promise.race([
+      once(lines, "close"),
+      until("100 writes are acknowledged", () => acknowledged.length >= goal, LIMIT_MS),
+    ]);
+    assert.ok(acknowledged.length >= goal, "the server has closed the connection");
+    await action?.();
+  } finally {
+    socket.destroy();
+  }
+}
+
+async function untilServing(machine: Machine, copies: number): Promise<void> {
+  const isServing = async (): Promise<boolean> => {
+    // Listing datasets runs a script on each machine, which would occupy an emulated processor.
+    await sleep(3_000);
+    const observed = (await cluster.unit("log-server.service"))?.observed ?? [];
+    if (!observed.some((one) => one.machine.address === machine.address && one.active === "active"))
+      return false;
+    return (await cluster.client().call("GET /v1/datasets")).datasets[0]?.volume?.copies === copies;
+  };
+  await until(`${machine.name} serves with ${copies} good copies`, isServing, LIMIT_MS);
+}
+
+async function lostWrites(machine: Machine): Promise<string[]> {
+  const stored = (await machine.exec("podman", "exec", "log-server", "sh", "-c", "cat /data/log")).split(
+    "\n",
+  );
+  return acknowledged.filter((line) => !stored.includes(line));
+}
+
+/** The packets between the workers while `action` runs. */
+async function capture(action: () => Promise<void>): Promise<Buffer> {
+  const file = `${cluster.rig.directory}/workers.pcap`;
+  const filter = workers.map(({ address }) => `host ${address}`).join(" and ");
+  const bridge = readFileSync(`${workers[0].directory}/bridge`, "utf8");
+  const tcpdump = spawn("tcpdump", [
+    "-n",
+    "--immediate-mode",
+    "-Z",
+    "root",
+    "-i",
+    bridge,
+    "-w",
+    file,
+    filter,
+  ]);
+  const closed = once(tcpdump, "close");
+  assert.match(String(await once(tcpdump.stderr, "data")), "listening on");
+  await action().finally(() => tcpdump.kill());
+  await closed;
+  return readFileSync(file);
+}
+
+async function failOver(): Promise<void> {
+  await cluster.expect("apply", site.writeProject("log", { "compose.yaml": composeFile, server }));
+  const first = await cluster.home("log.service");
+  const second = workers.find((machine) => machine !== first)!;
+  await untilServing(first, 2);
+
+  const packets = await capture(async () => {
+    await first.exec("bash", "-c", `echo plaintext-control >/dev/udp/${second.address}/9`);
+    await whileWriting(first, first.vanish);
+  });
+  assert.ok(packets.includes("plaintext-control"), "the capture shows plaintext");
+  assert.ok(packets.length > 100 * 4_096, "the capture has a block for each write");
+  assert.not(packets.includes(RECORD), "the data are encrypted");
+
+  await untilServing(second, 1);
+  await whileWriting(second);
+  assert.equal(await lostWrites(second), []);
+
+  await first.boot();
+  await until("the machine has rejoined", () => areAllReady(cluster), LIMIT_MS);
+  await untilServing(second, 2);
+  await cluster.expect("move", "log.service", first.name);
+  await untilServing(first, 2);
+  assert.equal(await lostWrites(first), []);
+  console.log(`${acknowledged.length} writes were acknowledged, and ${packets.length} bytes captured`);
+}
+
+test("writes cross the network encrypted, and survive a power cut and the move back", () =>
+  failOver().catch(async (error) => {
+    console.log(await describeSyncCluster(site));
+    throw error;
+  }));
+
+test.run();
