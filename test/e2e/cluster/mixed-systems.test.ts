@@ -183,6 +183,7 @@ test("the project moves to Podman 5.4, and fails over to 4.3 with its data", asy
   await fromMac(0, ["restart", "shop-web"]);
   await expectSettings();
   await waitUntil(90_000, "m2 can take over", async () => (await cluster.ctl(["ready"])).code === 0);
+  await fromMac(0, ["backup", "run", "shop"]);
   await m1.vanish();
   await waitUntil(90_000, "the project runs on m2", () =>
     m2.exec("sh", "-ec", "systemctl is-active shop-client; systemctl is-active shop-sidecar").then(
@@ -194,7 +195,7 @@ test("the project moves to Podman 5.4, and fails over to 4.3 with its data", asy
     throw error;
   });
   await expectSettings();
-  assert.is(await inside("web", "cat /data/log"), "kept\nstopped\n");
+  assert.is(await inside("web", "cat /data/log"), "kept\nstopped\nstopped\n", "the move and the restart");
 });
 
 test("the published port has answered on every machine", () => assert.equal(portErrors, []));
