@@ -36,7 +36,7 @@ async function rolesOf(site: SyncCluster): Promise<Record<"primary" | "secondary
 }
 
 /** Measures all directories in turn, on the same two machines, because a disk's speed varies. */
-async function measureRates(site: SyncCluster, { runs, report }: Bed): Promise<void> {
+async function measureRates(site: SyncCluster, { runs, report, say }: Bed): Promise<void> {
   const { primary, secondary } = await rolesOf(site);
   for (const machine of [primary, secondary])
     await call(machine, "connect", primary.address, secondary.address);
@@ -54,7 +54,10 @@ async function measureRates(site: SyncCluster, { runs, report }: Bed): Promise<v
       rates.push(Number(await call(primary, "rate", directory)));
   await primary.exec("systemctl", "kill", "--signal=CONT", WRITER);
   for (const machine of [primary, secondary]) await call(machine, "remove");
-  for (const { name, rates } of [volume, ...others]) report(`SQLite: ${name}`, "commits/s", rates);
+  for (const { name, rates } of [volume, ...others]) {
+    say(`${name}: ${rates.join(", ")} commits/s`);
+    report(`SQLite: ${name}`, "commits/s", rates);
+  }
   for (const { name, rates } of others)
     report(
       `SQLite: sync to ${name}`,

@@ -102,6 +102,26 @@ export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
       spread(`${size} in the pool`),
     ]),
   ],
+  "bench dataset-sync --runs 2": ({ median, spread }) => [
+    ["Size", "Failover", "Stall without the secondary"],
+    ...["1 GB", "20 GB"].map((size) => [
+      size,
+      spread(`sync, ${size}: failover`),
+      spread(`sync, ${size}: stall without the secondary`),
+    ]),
+    [],
+    ["SQLite on", "Rate", "The volume reaches"],
+    ...["manual DRBD on loop files", "manual DRBD on raw disks", "plain disk"].map((name) => [
+      name,
+      median(`SQLite: ${name}`),
+      spread(`SQLite: sync to ${name}`),
+    ]),
+  ],
+  "story 009": ({ field }) => [
+    HEADER,
+    ["downtime in two power cuts and a partition", `${field("story 009", "outage")} s`],
+    ["lost writes", field("story 009", "lost_writes")],
+  ],
   'attacks " mounts"': ({ line }) => [
     ["Mounts", "Idle", "With two busy loops"],
     ...["1", "50", "200"].map((count) => [
