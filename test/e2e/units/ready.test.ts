@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { leaseParameters } from "../../../src/core/lease/bound.ts";
 import type { ReadyAnswer } from "../../../src/features/readiness/routes.ts";
 import { unitFile } from "../../tools/rig/cluster.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
@@ -53,9 +54,10 @@ test("each unit goes where it was foretold, after about as long", async () => {
     const active = await scene.whereActive("db.service");
     return active.length > 0;
   });
-  // The announced wait is rounded to a tenth of a second.
-  const foretoldMs = Math.ceil(loss.takeoverMs / 100) * 100;
-  assert.ok(waitMs > 0 && Math.round(waitMs) <= foretoldMs, `waits ${waitMs} ms, foretold ${foretoldMs} ms`);
+  // The prediction counts from the last renewal before `ready`, and the cut may come sooner after another one. The age of a
+  // renewal depends on the host's load, and only the TTL limits it.
+  const limitMs = loss.takeoverMs + leaseParameters().ttlMs;
+  assert.ok(waitMs > 0 && waitMs <= limitMs, `waits ${waitMs} ms, foretold ${loss.takeoverMs} ms`);
   for (const { units, to } of loss.groups)
     for (const unit of units) assert.is((await scene.home(unit)).address, to?.address, unit);
 
