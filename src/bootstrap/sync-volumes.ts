@@ -1,6 +1,9 @@
 import { runAsRoot } from "../core/machine/ssh/exec.ts";
 import { formatSize } from "../core/unit/values.ts";
-import { engineFile, parseSurvey } from "../features/sync-volumes/scripts.ts";
+import { DEFAULT_VOLUME_BYTES } from "../features/datasets/options/data.ts";
+import { VOLUMES_MAX } from "../features/sync-volumes/decisions/establish.ts";
+import { FIRST_PORT } from "../features/sync-volumes/decisions/status.ts";
+import { copiesDirectory, engineFile, parseSurvey } from "../features/sync-volumes/scripts.ts";
 import { commandsToTrust, type Firewall } from "./firewall.ts";
 import { configuration } from "./member-files.ts";
 import {
@@ -22,9 +25,8 @@ import type { MachineProblem } from "./verdict.ts";
 
 const privateNetworkFile = `${configuration}/private-network`;
 /** Volumes take their ports from the start of the range, so the test uses its end. */
-const ports = { firstPort: 17_800, port: 17_999 };
+const ports = { firstPort: FIRST_PORT, port: FIRST_PORT + VOLUMES_MAX - 1 };
 const TUNNEL_PREFIX = "flsync";
-const DEFAULT_BYTES = 2 * 2 ** 30;
 
 export async function prepareSyncVolumes(run: Run, sites: readonly Site[]): Promise<void> {
   const able = withoutFailed(run, sites);
@@ -81,13 +83,13 @@ async function checkMachine(run: Run, site: Site): Promise<Candidate | undefined
 export function judgeSurvey(output: string): MachineProblem[] {
   const { missing, freeBytes, copies } = parseSurvey("", output);
   const space = {
-    message: `/var/lib has ${formatSize(freeBytes)} free, but a synchronous volume takes ${formatSize(DEFAULT_BYTES)} by default`,
-    hint: "free some space, or mount another disk at /var/lib/flotilla-copies",
+    message: `/var/lib has ${formatSize(freeBytes)} free, but a synchronous volume takes ${formatSize(DEFAULT_VOLUME_BYTES)} by default`,
+    hint: `free some space, or mount another disk at ${copiesDirectory}`,
   };
   return [
     ...missing.map((what) => ({ message: `DataStandby=sync needs ${what}` })),
     ...(output.match(/(?<=^warning ).*/gm) ?? []).map((message) => ({ message })),
-    ...(copies.length === 0 && freeBytes < DEFAULT_BYTES ? [space] : []),
+    ...(copies.length === 0 && freeBytes < DEFAULT_VOLUME_BYTES ? [space] : []),
   ];
 }
 

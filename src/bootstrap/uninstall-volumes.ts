@@ -1,6 +1,6 @@
 import { quote } from "../core/machine/ssh/shell.ts";
 import type { StoredCopy } from "../features/sync-volumes/decisions/observations.ts";
-import { parseSurvey } from "../features/sync-volumes/scripts.ts";
+import { copiesDirectory, parseSurvey } from "../features/sync-volumes/scripts.ts";
 import { FlotillaError } from "../util/error.ts";
 import { forEachMachine, type Run, waitFor } from "./run.ts";
 import { runStep } from "./run-steps.ts";
@@ -9,7 +9,6 @@ import { runEngine } from "./sync-volumes.ts";
 
 // What uninstall does with synchronous volumes. It reads the machines' records, because no member may be left to ask.
 
-export const copiesDirectory = "/var/lib/flotilla-copies";
 /** No order of a leader is later. */
 const LAST_EPOCH = 2 ** 52;
 

@@ -6,6 +6,7 @@ import { artifactDirectory, filesDirectory, runDirectory, unitDirectory } from "
 import { runScript } from "../core/machine/script.ts";
 import { isDerived } from "../features/datasets/options/data.ts";
 import { isUnderWay } from "../features/rollouts/state/hooks.ts";
+import { copiesDirectory } from "../features/sync-volumes/scripts.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { shellScript, withDurableWrites } from "../util/shell-script.ts";
 import { clientOf, ensureCredentials } from "./authority.ts";
@@ -15,14 +16,7 @@ import { isForeign } from "./plan.ts";
 import { forEachMachine, type Run, waitFor } from "./run.ts";
 import { runStep } from "./run-steps.ts";
 import { inspectMachines, type Site } from "./survey.ts";
-import {
-  copiesDirectory,
-  findImages,
-  type Image,
-  imagesOn,
-  reportImages,
-  stopPrimaries,
-} from "./uninstall-volumes.ts";
+import { findImages, type Image, imagesOn, reportImages, stopPrimaries } from "./uninstall-volumes.ts";
 
 /** `launched` units are enabled. A `primary` is also enabled, and runs without its standbys. */
 export type KeptUnit = `${"loaded" | "launched" | "primary"}:${string}`;

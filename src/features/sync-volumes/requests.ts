@@ -2,12 +2,12 @@ import type { Command } from "../../core/cluster/command.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { TURN_UNITS } from "../../core/leader/requests/given-unit.ts";
 import type { Preparation, RequestHooks, Submission } from "../../core/leader/requests/hooks.ts";
-import { unmatchedMetadata } from "../../core/schedule/constraint.ts";
 import type { View } from "../../core/schedule/view.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { formatSize } from "../../core/unit/values.ts";
 import { sleep } from "../../util/clock.ts";
 import { FlotillaError } from "../../util/error.ts";
+import { eligibleFor, untilConnected } from "../datasets/controller/storage-questions.ts";
 import { formerLayout } from "../datasets/decisions/layout.ts";
 import { volumeNameIn } from "../datasets/options/data.ts";
 import type { VolumeCopy } from "../datasets/requests.ts";
@@ -17,6 +17,8 @@ import { findCopy, type StoredCopy } from "./decisions/observations.ts";
 import { lastResort, whyWaiting } from "./decisions/status.ts";
 import { forcePromotion, orderFor } from "./decisions/transitions.ts";
 import { imagePath } from "./scripts.ts";
+
+const CONNECT_MS_MAX = 10_000;
 
 /** The service is down while its data move into a volume or out of it, so a move that cannot succeed must not begin. */
 async function prepare({ leader, units }: Submission, kept: ReadonlySet<Unit>): Promise<Preparation> {
@@ -29,7 +31,11 @@ async function prepare({ leader, units }: Submission, kept: ReadonlySet<Unit>): 
       (unit.flotilla.data?.volumeBytes ? !isInVolume(unit) : declaredVolume(view, unit.name)),
   );
   if (changed.length > 0) {
-    await untilConnected(leader);
+    await untilConnected(
+      leader,
+      () => [...view.state.machines.values()],
+      leader.clock.now() + CONNECT_MS_MAX,
+    );
     await syncVolumes.surveyAll();
   }
   const warnings = new Map<string, string>();
@@ -42,25 +48,10 @@ async function prepare({ leader, units }: Submission, kept: ReadonlySet<Unit>): 
   return { partsFor: () => [], unitsPerTurn: TURN_UNITS, warnings };
 }
 
-const CONNECT_MS_MAX = 10_000;
-
-/** A machine that was just added, or that a new leader has not reached yet, is no reason for a refusal. */
-async function untilConnected({ view, clock, controllers }: Leader): Promise<void> {
-  const endMs = clock.now() + CONNECT_MS_MAX;
-  const isConnecting = (): boolean =>
-    [...view.state.machines.values()].some(
-      ({ id, status }) => status !== "lost" && !controllers.get(id)?.link,
-    );
-  while (isConnecting() && clock.now() < endMs) await sleep(clock, 100);
-}
-
 /** Returns a warning if the volume will have only one copy. */
-async function checkImport(
-  leader: Leader,
-  { name, fleet }: Unit,
-  leastBytes: number,
-): Promise<string | undefined> {
+async function checkImport(leader: Leader, unit: Unit, leastBytes: number): Promise<string | undefined> {
   const { view, syncVolumes, controllers } = leader;
+  const { name } = unit;
   const { machine: home, paths } = view.state.newestData.get(name) ?? {};
   const listed = paths && (await controllers.get(home ?? "")?.link?.listData(paths));
   const bytes = Math.max(
@@ -72,9 +63,7 @@ async function checkImport(
     const isFound = home === undefined && survey?.copies.some((copy) => copy.name === name);
     return [whyUnable(id, survey, isFound ? Number.NEGATIVE_INFINITY : bytes) ?? []].flat();
   };
-  const eligible = [...view.state.machines.values()].filter(
-    ({ metadata }) => unmatchedMetadata(fleet.metadata, metadata) === undefined,
-  );
+  const eligible = eligibleFor(leader, unit);
   const obstacles = eligible.flatMap(({ id }) => obstacleOn(id));
   const able = eligible.length - obstacles.length;
   const reasons = obstacles.slice(0, 3).join("; ") || "too few machines match the service";

@@ -23,8 +23,10 @@ export const engineFile = (): MachineFile => ({
   text: shellScript("features/sync-volumes/scripts/engine.sh"),
 });
 
+export const copiesDirectory = "/var/lib/flotilla-copies";
+
 export const imagePath = ({ name, id }: Pick<StoredCopy, "name" | "id">): string =>
-  `/var/lib/flotilla-copies/${name}.${id}/data.img`;
+  `${copiesDirectory}/${name}.${id}/data.img`;
 
 async function runEngine(connection: Connection, args: readonly string[], stdin = ""): Promise<string> {
   const script = { shell: "bash", text: '. "$0"', name: enginePath, args, stdin, limitMs: 60_000 } as const;

@@ -21,10 +21,21 @@ const QUESTIONS_MAX = 50;
 const PATIENT_LIMIT_S = 15;
 const CONNECT_LIMIT_MS = 5_000;
 
-const eligibleFor = ({ view }: Leader, unit: Unit): MachineRecord[] =>
+export const eligibleFor = ({ view }: Leader, unit: Unit): MachineRecord[] =>
   [...view.state.machines.values()].filter(
     ({ metadata }) => unmatchedMetadata(unit.fleet.metadata, metadata) === undefined,
   );
+
+/** A machine that was just added, or that a new leader has not reached yet, will answer soon. */
+export async function untilConnected(
+  { clock, controllers }: Leader,
+  machines: () => readonly MachineRecord[],
+  endsMs: number,
+): Promise<void> {
+  const isConnecting = ({ id, status }: MachineRecord): boolean =>
+    status !== "lost" && !controllers.get(id)?.link;
+  while (machines().some(isConnecting) && clock.now() < endsMs) await sleep(clock, 100);
+}
 
 /** Many services are submitted at once, so a machine gets each question only once, together with the next `expected` ones. */
 export function createAsk(leader: Leader, expected: readonly string[], limitS?: number): Ask {
@@ -50,15 +61,12 @@ export function createAsk(leader: Leader, expected: readonly string[], limitS?: 
 
 /** For a choice that lasts. If no machine answers, because all are busy or the leader is new, it asks again and waits longer. */
 export function createPatientAsk(leader: Leader, expected: readonly string[]): Ask {
-  const { clock, controllers } = leader;
   const [ask, askAgain] = [createAsk(leader, expected), createAsk(leader, expected, PATIENT_LIMIT_S)];
-  const endsMs = clock.now() + CONNECT_LIMIT_MS;
-  const isConnecting = ({ id, status }: MachineRecord): boolean =>
-    status !== "lost" && !controllers.get(id)?.link;
+  const endsMs = leader.clock.now() + CONNECT_LIMIT_MS;
   return async (unit, question) => {
     const answers = await ask(unit, question);
     if (!isUnanswered(answers)) return answers;
-    while (eligibleFor(leader, unit).some(isConnecting) && clock.now() < endsMs) await sleep(clock, 100);
+    await untilConnected(leader, () => eligibleFor(leader, unit), endsMs);
     return askAgain(unit, question);
   };
 }

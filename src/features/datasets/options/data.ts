@@ -52,6 +52,7 @@ export const hasSnapshots = ({ volumeBytes, secret }: DataOptions): boolean =>
   volumeBytes === undefined || secret !== undefined;
 
 const VOLUME_BYTES_MIN = 512 * 2 ** 20;
+export const DEFAULT_VOLUME_BYTES = 2 * 2 ** 30;
 const ARCHIVE_MS = 900_000;
 
 const section = "X-Flotilla";
@@ -177,8 +178,8 @@ const parseSwitch = (text: string): "yes" | false | undefined => parseBoolean(te
 
 /** A number is the size of a synchronous volume. */
 function parseStandby(text: string): DataOptions["standby"] | number | false {
-  const [sync, size = "2G"] = /^sync(?:\s+(\S+))?$/.exec(text) ?? [];
-  if (sync) return parseSize(size) || undefined;
+  const [sync, size] = /^sync(?:\s+(\S+))?$/.exec(text) ?? [];
+  if (sync) return size === undefined ? DEFAULT_VOLUME_BYTES : parseSize(size) || undefined;
   return text === "restic" || text === "btrfs" ? text : parseSwitch(text);
 }
 

@@ -11,7 +11,7 @@ import { newCopy } from "./transitions.ts";
 import { chooseMachine, roundSize, statusOf } from "./volume.ts";
 
 /** Each has a port of its own. */
-const VOLUMES_MAX = 200;
+export const VOLUMES_MAX = 200;
 
 export function mustEstablish(view: View, name: string, unit: string): boolean {
   const volume = view.state.syncVolumes.get(name);

@@ -9,7 +9,7 @@ import { findCopy, type Observations } from "./observations.ts";
 import { currentReport, replacementDelayMs, usableMachines } from "./transitions.ts";
 import { chooseMachine, statusOf } from "./volume.ts";
 
-const FIRST_PORT = 17800;
+export const FIRST_PORT = 17800;
 
 const isLost = ({ state }: View, id: string): boolean =>
   (state.machines.get(id)?.status ?? "lost") === "lost";

@@ -19,7 +19,7 @@ log_bytes=$((64 * mib))
 padding=4096
 disk_options=(--fencing=resource-and-stonith --on-io-error=call-local-io-error
   --resync-rate=40M --c-plan-ahead=5 --c-fill-target=2M --c-min-rate=40M --c-max-rate=400M)
-# A silent peer is given up after 1.5 to 2.5 s, and one whose disk hangs after 6 s. Timeouts are in tenths of a second.
+# A silent peer is disconnected after 1.5 to 2.5 s, and one whose disk hangs after 6 s. Timeouts are in tenths of a second.
 net_options=(--protocol=C --ping-int=1 --ping-timeout=5 --timeout=9 --ko-count=7 --connect-int=1 --socket-check-timeout=2
   --max-buffers=8000 --verify-alg=crc32c --cram-hmac-alg=sha256)
 declare -A order=([peer]='' [peer_copy]='')
@@ -630,7 +630,7 @@ shut_down_file_system() {
 }
 
 # Ends a suspension without permission, so that killed processes can exit. DRBD then reports the suspended writes as successful,
-# so XFS must first refuse new requests, and whoever waits for an old one must be dead. The peer is not marked as outdated.
+# so XFS must first refuse new requests, and any process waiting for an old one must be dead. The peer is not marked as outdated.
 abandon() {
   : >"$state/abandoned"
   disconnect || return
