@@ -71,6 +71,9 @@ test("what is foretold of a loss is what then happens", async () => {
     cluster.cutOff(lost);
     await cluster.pass(loss.takeoverMs - 300);
     for (const { units } of loss.groups) for (const unit of units) assert.is(cluster.home(unit), lost);
+    await cluster.pass(600);
+    for (const { units, to } of loss.groups)
+      if (to !== undefined) for (const unit of units) assert.is.not(cluster.home(unit), lost);
     await cluster.pass(10_000);
     for (const { units, to } of loss.groups) {
       const homes = new Set(units.map((unit) => cluster.home(unit)));
