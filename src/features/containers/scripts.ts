@@ -53,7 +53,8 @@ export async function generateQuadlets(
   connection: Connection,
   files: readonly QuadletFile[],
 ): Promise<Generation | undefined> {
-  const adapted = withPodmanFlags(files, await readVersion(connection));
+  const version = await readVersion(connection);
+  const adapted = withPodmanFlags(files, version);
   const dropIn = files.find(({ name }) => name.includes("/"));
   const { exitCode, stdout, stderr } = await runScript(connection, {
     shell: "sh",
@@ -81,7 +82,10 @@ export async function generateQuadlets(
   throw new FlotillaError(
     "quadlet-invalid",
     `Podman's Quadlet generator rejected the file: ${messages.join("; ") || `exit status ${exitCode}`}`,
-    { at: connection.at, hint: "see podman-systemd.unit(5)" },
+    {
+      at: connection.at,
+      hint: `see podman-systemd.unit(5)${version ? ` of Podman ${version}, which this machine has` : ""}`,
+    },
   );
 }
 

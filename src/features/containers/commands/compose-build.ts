@@ -10,7 +10,12 @@ import { FlotillaError } from "../../../util/error.ts";
 import type { Conversion } from "../decisions/compose/convert.ts";
 import type { Finding } from "../decisions/compose/findings.ts";
 import type { Build } from "../decisions/compose/images.ts";
-import { choosePlatform, constraintsIn, type MachinePlatform } from "../decisions/compose/platform.ts";
+import {
+  choosePlatform,
+  constraintsIn,
+  emulationWarning,
+  type MachinePlatform,
+} from "../decisions/compose/platform.ts";
 
 interface Engine {
   readonly program: string;
@@ -49,12 +54,10 @@ export async function buildImages(
   const [first] = builds;
   if (!first) return [];
   const { engine, native } = await findEngine(first, signal);
-  const open = builds.filter(({ options }) => !options.some((option) => option.startsWith("--platform=")));
+  const open = builds.filter((build) => explicitPlatform(build) === undefined);
+  const machines = await askPlatforms(client, conversion);
   const home = known.find((unit) => unit.name === `${name}.service`)?.machine?.id;
-  const { platform, warning } = choosePlatform(
-    open.length > 0 ? await askPlatforms(client, conversion) : [],
-    home,
-  );
+  const { platform, warning } = choosePlatform(open.length > 0 ? machines : [], home);
   // A needless option could change the image's ID, and so restart an unchanged service. Without the label, Podman 4 would take
   // an image FROM scratch from its cache, whatever its platform.
   const added =
@@ -65,8 +68,14 @@ export async function buildImages(
     const options = [...build.options, ...(open.includes(build) ? added : [])];
     await buildImage(engine, { ...build, options }, directories, signal);
   }
-  return warning ? [{ kind: "warning", at: first.at, message: warning }] : [];
+  return builds.flatMap((build): Finding[] => {
+    const message = build === open[0] ? warning : emulationWarning(machines, explicitPlatform(build) ?? "");
+    return message ? [{ kind: "warning", at: build.at, message }] : [];
+  });
 }
+
+const explicitPlatform = ({ options }: Build): string | undefined =>
+  options.find((option) => option.startsWith("--platform="))?.split("=")[1];
 
 /** The machines that may run the project. None are known while a member runs an earlier release. */
 async function askPlatforms(

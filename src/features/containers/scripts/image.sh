@@ -120,7 +120,7 @@ expect_processor() {
 
 # install_image native|any ID LAYER..., with podman.sh on stdin.
 install_image() {
-  local processor=$1 hash log
+  local processor=$1 hash log graph
   shift
   [ ! -e "$root/$1/@image" ] || return 0
   scratch=$root/$1/.image
@@ -130,7 +130,8 @@ install_image() {
   manifest "$@" >"$scratch/manifest.json"
   recover_pulls
   if ! podman image exists "sha256:$1"; then
-    expect_room "$(storage)" "$(du -sb "$scratch" | cut -f 1)"
+    graph=$(storage)
+    expect_room "$graph" "$(du -sb "$scratch" | cut -f 1)"
     if has_suspect_layers; then touch "$root/$1/.loading"; fi
   fi
   log=$(sh "$scratch/podman.sh" load 2>&1) || fail artifact-failed "Podman cannot load it: $(message_of "$log")"

@@ -41,6 +41,16 @@ test("a native build and an explicit platform stay as they are", async ({ apply 
   );
 });
 
+test("an explicit platform that the machines must emulate draws a warning", async ({ apply }) => {
+  const applyFor = (platform: string) => apply(0, { podman: on("arm64") }, `platform: ${platform}`);
+  assert.match(
+    await applyFor("linux/arm64/v8"),
+    /built for linux\/arm64\/v8, which needs emulation on \S+ \(linux\/amd64\)/,
+  );
+  for (const native of ["linux/amd64", "linux/amd64/v2", "linux/x86_64", "linux/386", "linux"])
+    assert.not.match(await applyFor(native), "emulation");
+});
+
 test("stopped engines, missing emulation and a foreign image have remedies", async ({ apply }) => {
   assert.match(
     await apply(1, { podman: stopped, docker: stopped }),
