@@ -8,11 +8,13 @@ import { resultOf } from "../../../core/leader/propose.ts";
 import { agreeOn, createQueue, type Part } from "../../../core/leader/queue.ts";
 import { createRecoveryController, type RecoveryController } from "../../../core/leader/recovery.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
+import { sleep } from "../../../util/clock.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { decideDataReturn } from "../decisions/placement.ts";
 import { decideReplicaCheck, type ReplicaTask, replicaLocationOf } from "../decisions/replica-checks.ts";
 import {
   type Cleanup,
+  chooseStandby,
   type DueVerification,
   decideBackup,
   decideCleanup,
@@ -24,8 +26,9 @@ import {
   grantsOn,
   needsKey,
   OVERLAP_MS,
+  SETTLE_MS,
 } from "../decisions/replication.ts";
-import { backupRolesOf, verifierOf } from "../decisions/spec.ts";
+import { backupRolesOf, specOf, verifierOf } from "../decisions/spec.ts";
 import { type BackupOperation, snapshotsIn } from "../scripts/backup-commands.ts";
 import { dataOf, leftDirectoriesOf, noteLastPlacement } from "../scripts/data-marks.ts";
 import { accessFiles } from "../scripts/storage.ts";
@@ -156,6 +159,23 @@ function followBackups(context: LeaderContext): Part {
   };
 }
 
+/** An empty directory is not marked, and has no standby. Its first file is unprotected until the next attempt. */
+const MARK_INTERVAL_MS = 5_000;
+
+/** Waits briefly for the standby of a service that has only just written its first file. */
+export async function awaitFirstStandby(
+  { view, clock }: Pick<LeaderContext, "view" | "clock">,
+  unit: string,
+): Promise<void> {
+  const dataset = () => view.state.newestData.get(unit);
+  if (!specOf(view.catalog, unit).standby) return;
+  const isDue = (): boolean => !dataset() || (!dataset()?.copy && chooseStandby(view, unit) !== undefined);
+  const endsMs = clock.now() + 2 * MARK_INTERVAL_MS;
+  while (isDue() && clock.now() < endsMs) await sleep(clock, 100);
+  const leftMs = (dataset()?.copy?.since ?? 0) + SETTLE_MS - clock.wall();
+  if (leftMs > 0) await sleep(clock, Math.min(leftMs, SETTLE_MS));
+}
+
 /**
  * Records where the newest data of a service are, once per placement, when it is seen running. The machine marks the data
  * first, so data without the mark are older than the record.
@@ -175,7 +195,7 @@ function createDataWatch(context: LeaderContext): Part {
     return controllers.get(machine)?.link?.markData({ by, stay: placementNumberOf(placement), newest });
   };
   const queue = createQueue<Placement>(context, {
-    restMs: [500, 600_000],
+    restMs: [500, MARK_INTERVAL_MS],
     /** The placement of a running service, if it is not recorded yet. */
     decide: (unit) => {
       const placement = placements.get(unit);

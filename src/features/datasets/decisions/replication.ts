@@ -103,7 +103,7 @@ function mayHaveFailedRestore(view: View, unit: string): boolean {
 /** How long replication to a standby must keep failing before the standby is replaced, in milliseconds. */
 const FAILING_MS_MAX = 30_000;
 /** A run may fail this soon after the choice of a standby, because its address and key are still being distributed. */
-const SETTLE_MS = 3_000;
+export const SETTLE_MS = 3_000;
 /** How long a new standby waits for the timer before the cluster starts the first replication itself. */
 const FIRST_RUN_MS = 10_000;
 

@@ -10,7 +10,7 @@ import { resultOf } from "../../../core/leader/propose.ts";
 import type { RequestContext } from "../../../core/leader/requests/requests.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { recordVerification } from "../controller/hooks.ts";
+import { awaitFirstStandby, recordVerification } from "../controller/hooks.ts";
 import { locateSnapshot } from "../controller/pins.ts";
 import { checkRestoreInto, chooseSnapshot, mountsNeededBy, restoreTargetOf } from "../decisions/restore.ts";
 import { type BackupRoles, backupRolesOf, recordOf, snapshotSpecOf, verifierOf } from "../decisions/spec.ts";
@@ -131,6 +131,7 @@ export const backupRoutes = [
       switch (body.do) {
         case "run": {
           expectRunning(leading, backupRoles, home.id);
+          await awaitFirstStandby(leading.leader, unit);
           const output = await perform({ do: "run" });
           // The service's name stands for its standby too. That comes last, so that the replica is as recent as possible.
           if (body.unit === archivedBy(by))

@@ -43,9 +43,9 @@ test("another start in the same place changes nothing", async () => {
   leader.end();
 });
 
-test("what has no data yet is looked at again", async () => {
+test("the first file of a directory that was empty for long is noticed within seconds", async () => {
   const { leader, pass, newest, machines } = await restoring("unmarked");
-  await pass(2_000);
+  await pass(80_000);
   assert.is(newest(), undefined);
   for (const { marks } of Object.values(machines)) marks.set(by, "kept");
   await pass(10_000);
