@@ -36,9 +36,9 @@ export function createSnapshots(off: ReadonlySet<string>, full: ReadonlySet<stri
     /** False: the unit fails. */
     save: (machine: string, source: string, copy: Copy | undefined): boolean => {
       const repository = repositoryOf(machine, source);
-      if (full.has(repository?.on ?? "")) return false;
-      if (copy && repository) all.push({ ...copy, ...repository });
-      return repository !== undefined;
+      if (!copy || !repository || full.has(repository.on ?? "")) return false;
+      all.push({ ...copy, ...repository });
+      return true;
     },
     latest: (machine: string, source: string): Snapshot | undefined => {
       const { on, choice } = repositoryOf(machine, source) ?? { choice: -1 };
