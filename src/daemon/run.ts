@@ -178,6 +178,7 @@ function front(
     log,
     clock: systemClock,
     rate: createRate(systemClock, config.api.rate),
+    certificateEndsMs: () => certificateExpiry(consensus),
     tokens: () => replica.state.tokens.values(),
     changes: () => replica.state,
     answered: metrics.answered,

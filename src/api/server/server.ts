@@ -11,6 +11,7 @@ import type { Log } from "../../util/log.ts";
 import { decodeSettings } from "../../util/text-file.ts";
 import { version } from "../../util/version.ts";
 import { idempotencyKey } from "../contract/common.ts";
+import { expiryWarning } from "../contract/expiry.ts";
 import type { Dialect } from "../hooks.ts";
 import { confirmed, type Leading } from "../routes/leading.ts";
 import { viewError } from "../views/error.ts";
@@ -80,6 +81,8 @@ export interface Front {
   ): Promise<boolean>;
   /** Resolves once there is a leader, or after `limitMs`. */
   untilLeader(limitMs: number): Promise<void>;
+  /** When this member's certificate expires, in milliseconds since the epoch. */
+  certificateEndsMs?(): number | null;
   /** The bearer tokens that this member knows of. */
   tokens(): Iterable<TokenRecord>;
   /** Answers of earlier changes by their keys, and the machines, whose names errors show. */
@@ -140,7 +143,7 @@ export function createRequestHandler(
       leading = front.leading();
       if (!leading && (await front.forward(request, raw, response, forwardedRoleOf(caller))))
         return undefined;
-      if (!leading) throw noLeader();
+      if (!leading) throw noLeader(front);
     }
     if (leading && route.method === "GET" && !route.isLocal && !route.isUnconfirmed) await confirmed(leading);
     const call = {
@@ -288,10 +291,18 @@ const staleUnsupported = () =>
     hint: "stale=1 is supported only for GET /v1/units and GET /v1/machines",
   });
 
-const noLeader = () =>
-  new FlotillaError("no-leader", "the cluster has no leader", {
+function noLeader({ certificateEndsMs, clock }: Front): FlotillaError {
+  const endsMs = certificateEndsMs?.() ?? null;
+  // There may well be a leader, which refuses new connections from this member. A rescue would be the wrong advice.
+  if (endsMs !== null && endsMs <= clock.wall())
+    return new FlotillaError(
+      "no-leader",
+      `cannot reach a leader: ${expiryWarning("the certificate of this member", endsMs, clock.wall())}`,
+    );
+  return new FlotillaError("no-leader", "the cluster has no leader", {
     hint: "quorum requires a majority of the members to be up and connected; run systemctl status flotillad on each member. If the majority is lost for good, delete the lost machines from cluster.toml, and run: flotillactl bootstrap cluster.toml --rescue",
   });
+}
 
 /**
  * Aborted when the client has gone before its answer was sent. It is made only for routes that use it, and aborted only in this

@@ -56,7 +56,9 @@ test("expiry is a problem, and bootstrap renews expired certificates without res
   const before = await startOf(home, "vital.service");
   await waitUntil(60_000, "the certificates have expired", async () => Date.now() > endsMs + 1_000);
   assert.match((await scene.refused("list-units")).stderr, "to renew the certificates");
-  assert.match(await home.exec("flotillactl", "cluster", "status"), "expired on");
+  // The command fails on followers, which can no longer connect to the leader.
+  for (const { exec } of rig.machines)
+    assert.match(await exec("sh", "-c", "flotillactl cluster status 2>&1 || true"), "expired on");
   assert.match(await bootstrap(0), "renew the expired certificate");
   assert.not.match(await expect("cluster", "status"), /certificate|Maintenance/);
   assert.is(await startOf(home, "vital.service"), before);
