@@ -72,7 +72,10 @@ export function planStarts(quorum: Quorum, members: readonly PreparedMember[]): 
   });
 }
 
-/** Plans restarts and joins. Present members come first, so that their quorum is healthy before it grows. */
+/**
+ * Plans restarts and joins. Repairs come first, because a restart needs a quorum of the other members. Additional members come last, so
+ * that the quorum is healthy before it grows.
+ */
 export function planMembers(
   quorum: Quorum,
   members: readonly PreparedMember[],
@@ -85,14 +88,19 @@ export function planMembers(
     .filter((member) => hasData(member, quorum))
     .sort((a, b) => Number(leads(a)) - Number(leads(b)));
   const blank = members.filter((member) => !hasData(member, quorum));
+  const plans = present.map((member) => planPresent(member, known));
+  const isRepair = (steps: readonly MemberStep[]): boolean => steps.some(({ kind }) => kind !== "restart");
+  const joins = blank.map(({ name: on, survey }) => {
+    const former = known.filter(({ id }) => nameOf(id) === on && id !== survey.identity?.id);
+    const instead = former.map(({ id }) => id);
+    const lost = instead.length === 0 ? "" : `, replacing ${instead.join(", ")}, whose data was lost`;
+    return { kind: "join", on, instead, what: `join as a new member${lost}` } as const;
+  });
   return [
-    ...present.flatMap((member) => planPresent(member, known)),
-    ...blank.map(({ name: on, survey }): MemberStep => {
-      const former = known.filter(({ id }) => nameOf(id) === on && id !== survey.identity?.id);
-      const instead = former.map(({ id }) => id);
-      const lost = instead.length === 0 ? "" : `, replacing ${instead.join(", ")}, whose data was lost`;
-      return { kind: "join", on, instead, what: `join as a new member${lost}` };
-    }),
+    ...plans.filter(isRepair).flat(),
+    ...joins.filter(({ instead }) => instead.length > 0),
+    ...plans.filter((steps) => !isRepair(steps)).flat(),
+    ...joins.filter(({ instead }) => instead.length === 0),
   ];
 }
 

@@ -158,6 +158,24 @@ test("of the members that are restarted, the leader is the last", () => {
   ]);
 });
 
+test("a member that has lost its data is replaced before the others restart", () => {
+  const changed = ["m1", "m2"].map((name) => member(name, { ...has(name), isActive: true }, true));
+  const known = [view("m1.1"), view("m2.1"), view("m3.1")];
+  assert.equal(
+    assemble(
+      { kind: "exists", members: ["m1", "m2"] },
+      [...changed, member("m3", {}), member("m4", {})],
+      known,
+    ),
+    [
+      "m3: join as a new member, replacing m3.1, whose data was lost",
+      "m1: restart flotillad",
+      "m2: restart flotillad",
+      "m4: join as a new member",
+    ],
+  );
+});
+
 test("lost data, another address, an expelled member, a half-way joined one", () => {
   const members = [
     member("m1", { ...has("m1"), isActive: true }),
