@@ -130,7 +130,8 @@ function converge(mirrors: Mirrors, device: Device): void {
   if (order.role === "secondary" && device.mount !== "no" && (order.mode !== "paired" || !device.peer)) {
     if (device.dirty > 0) mirrors.discards++;
     disconnect(device);
-    image.history.push(++mirrors.generations);
+    // DRBD cannot write a new generation to a disk that it has detached.
+    if (device.disk !== "failed") image.history.push(++mirrors.generations);
     device.mount = "no";
   }
   if (device.disk === "failed" && device.mount === "no" && !mirrors.failing.has(image.machine)) {
