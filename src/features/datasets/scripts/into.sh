@@ -152,7 +152,7 @@ receive() {
   read -r need source_uid <&5 || fail restore-incomplete "no snapshot was sent"
   await_volume "$directory"
   mkdir -p "${directory%/*}"
-  ! is_in_volume "$directory" || BACKUP_DIRECTORY=$directory make_room "$need"
+  ! is_in_volume "$directory" || BACKUP_DIRECTORY=$directory grow_volume_for "$need"
   expect_room restore-no-room "${directory%/*}/" "$need"
   trap 'exit 1' TERM
   trap 'rm -rf "$work"' EXIT

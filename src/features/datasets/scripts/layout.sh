@@ -58,8 +58,8 @@ await_volume() {
   fail restore-no-volume "the volume is not mounted at ${1%/*}: see flotillactl data list"
 }
 
-# make_room BYTES asks the leader to grow the synchronous volume of the dataset, and fails if that does not happen.
-make_room() (
+# grow_volume_for BYTES asks the leader to grow the synchronous volume of the dataset, and fails if that does not happen.
+grow_volume_for() (
   volume=${BACKUP_DIRECTORY%/*} needed=$(($1 + $1 / 8))
   wanted=/run/flotilla-sync/${volume##*/}.wanted
   trap 'rm -f "$wanted"' EXIT

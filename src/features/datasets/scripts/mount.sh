@@ -47,7 +47,7 @@ import_path() {
   mkdir -p "$dataset$1"
   if [ "$(stat -c %d "$source")" = "$(stat -c %d "$dataset")" ]; then mv -T "$source" "$dataset$1"
   else
-    ! is_in_volume "$dataset" || make_room "$(du -sB1 "$source" | cut -f1)"
+    ! is_in_volume "$dataset" || grow_volume_for "$(du -sB1 "$source" | cut -f1)"
     cp -aT --reflink=auto "$source" "$dataset/.importing" || {
       rm -rf "$dataset/.importing"
       fail restore-import "$source could not be copied to $dataset, and is unchanged: make room, and start the service again"

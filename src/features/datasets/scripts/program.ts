@@ -18,7 +18,7 @@ const store = [
 const restore = [...restic, "replica", "layout", "mount", "restore"];
 
 /** The scripts of each program, besides common.sh, durable.sh and those of the kind. */
-const programs = new Map(
+export const programs = new Map(
   Object.entries({
     save,
     restore,

@@ -59,7 +59,7 @@ report_problem() {
 # download SNAPSHOT TAGS
 download() {
   rm -rf "$staging" && mkdir -p "${staging%/*}/" || return
-  if is_in_volume "$directory"; then size=$(restic_size "$1" --tag="$2") && make_room "$size" || return; fi
+  if is_in_volume "$directory"; then size=$(restic_size "$1" --tag="$2") && grow_volume_for "$size" || return; fi
   if [ -n "${BACKUP_MOUNTS:-}" ]; then make_dataset "$staging"; else mkdir -m 700 "$staging"; fi &&
     restore_snapshot "$1" --no-lock --tag="$2" --path="$(first_path)" --target="$staging"
 }

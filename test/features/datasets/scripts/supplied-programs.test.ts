@@ -7,7 +7,13 @@ import { readReleases } from "../../../../src/compat/released-templates.ts";
 import { parseUnitWith } from "../../../../src/core/unit/unit.ts";
 import { kindNames } from "../../../../src/features/datasets/options/kinds.ts";
 import { derivedUnitsFor } from "../../../../src/features/datasets/scripts/derived-units.ts";
-import { btrfsScript, programLines, programText } from "../../../../src/features/datasets/scripts/program.ts";
+import {
+  btrfsScript,
+  programLines,
+  programScripts,
+  programs,
+  programText,
+} from "../../../../src/features/datasets/scripts/program.ts";
 import {
   commitsSnapshots,
   embeddedProgram,
@@ -75,6 +81,19 @@ test("units that release 0.6.0 stored get the present programs, and keep their t
   assert.ok(commitsSnapshots(stored));
   assert.ok(filesOf(units.get("flotilla-backup@both.service")).includes(btrfsScript().trim()));
   assert.not.ok(commitsSnapshots(units.get("flotilla-backup@nest.service")), "it is from release 0.5.0");
+});
+
+test("no script of a program replaces a function of another", () => {
+  const names = (text: string) => text.match(/^\w+(?=\(\))/gm) ?? [];
+  const repeated = (text: string) => names(text).filter((name, index, all) => all.indexOf(name) < index);
+  assert.equal(repeated(btrfsScript()), []);
+  for (const program of programs.keys())
+    for (const kind of kindNames)
+      assert.equal(
+        repeated([...new Set(programScripts(program, kind))].join("\n")),
+        [],
+        `${program}, ${kind}`,
+      );
 });
 
 test.run();
