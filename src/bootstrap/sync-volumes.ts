@@ -1,8 +1,7 @@
 import { runAsRoot } from "../core/machine/ssh/exec.ts";
 import { formatSize } from "../core/unit/values.ts";
 import { DEFAULT_VOLUME_BYTES } from "../features/datasets/options/data.ts";
-import { VOLUMES_MAX } from "../features/sync-volumes/decisions/establish.ts";
-import { FIRST_PORT } from "../features/sync-volumes/decisions/status.ts";
+import { FIRST_PORT, VOLUMES_MAX } from "../features/sync-volumes/decisions/ports.ts";
 import { copiesDirectory, engineFile, parseSurvey } from "../features/sync-volumes/scripts.ts";
 import { commandsToTrust, type Firewall } from "./firewall.ts";
 import { configuration } from "./member-files.ts";

@@ -7,11 +7,9 @@ import { FlotillaError } from "../../../util/error.ts";
 import { homeOf, type SyncVolume } from "../state.ts";
 import { declaredBytes, declaredVolume, roomOf } from "./hooks.ts";
 import { findCopy, type Observations, type Survey } from "./observations.ts";
+import { VOLUMES_MAX } from "./ports.ts";
 import { newCopy } from "./transitions.ts";
 import { chooseMachine, roundSize, statusOf } from "./volume.ts";
-
-/** Each has a port of its own. */
-export const VOLUMES_MAX = 200;
 
 export function mustEstablish(view: View, name: string, unit: string): boolean {
   const volume = view.state.syncVolumes.get(name);

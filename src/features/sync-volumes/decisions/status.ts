@@ -6,10 +6,9 @@ import type { VolumeStatus } from "../../datasets/routes/volume-status.ts";
 import type { Copy, SyncVolume } from "../state.ts";
 import { hasContents } from "./hooks.ts";
 import { findCopy, type Observations } from "./observations.ts";
+import { FIRST_PORT } from "./ports.ts";
 import { currentReport, replacementDelayMs, usableMachines } from "./transitions.ts";
 import { chooseMachine, statusOf } from "./volume.ts";
-
-export const FIRST_PORT = 17800;
 
 const isLost = ({ state }: View, id: string): boolean =>
   (state.machines.get(id)?.status ?? "lost") === "lost";
