@@ -67,14 +67,20 @@ async function raise(): Promise<Stage> {
 }
 
 /** Until every machine is there, and both copies are whole. */
-async function untilWhole({ cluster }: Stage): Promise<void> {
+async function untilWhole({ cluster, workers }: Stage): Promise<void> {
   const isWhole = async () => {
     if (!(await areAllReady(cluster))) return false;
     const { volumes } = await cluster.client().call("GET /v1/volumes");
     const copies = volumes.find(({ name }) => name === "db")?.copies?.each ?? [];
     return copies.filter(({ state }) => state === "whole").length === 2;
   };
-  await until("both copies are whole", isWhole, LIMIT_MS);
+  await until("both copies are whole", isWhole, LIMIT_MS).catch(async (error) => {
+    for (const { name, exec } of workers)
+      say(
+        `${name}: ${await exec("sh", "-c", "cat /proc/drbd; dmesg | grep drbd | tail -n 40").catch(String)}`,
+      );
+    throw error;
+  });
 }
 
 /** As docs/guides/replicated-volumes.md has it. */
