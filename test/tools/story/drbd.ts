@@ -91,7 +91,7 @@ async function startUnits(stage: Stage): Promise<void> {
   const machines = workers.map(({ name, address }) => `--set=machines=${name}=${address}`);
   const resource = ["drbd.service.njk", "--set=name=db", ...machines, "--set=disk=/dev/ubdb"];
   await show(cluster, own, "start", "--no-block", ...resource);
-  const make = `printf %s "$1" >/usr/local/bin/writer; chmod 755 /usr/local/bin/writer
+  const make = `printf %s "$1" >/usr/local/bin/writer; chmod 755 /usr/local/bin/writer; sync -f /usr/local/bin
     drbdadm create-md --force db; systemctl restart drbd-db`;
   // It cannot start without metadata. Until it has tried, drbdadm would be called twice at once.
   const haveFailed = async () => {
@@ -101,7 +101,11 @@ async function startUnits(stage: Stage): Promise<void> {
   await until("drbd-db.service has failed for want of metadata", haveFailed, LIMIT_MS);
   for (const worker of workers) await worker.exec("sh", "-ec", make, "make", WRITER);
   const mkfs = "mkfs.ext4 -q -E lazy_itable_init=0,lazy_journal_init=0 /dev/drbd0";
-  await workers[0]?.exec("sh", "-ec", `drbdadm primary --force db; ${mkfs}; drbdadm secondary db`);
+  await workers[0]?.exec(
+    "sh",
+    "-ec",
+    `drbdadm wait-connect db; drbdadm primary --force db; ${mkfs}; drbdadm secondary db`,
+  );
   await show(cluster, own, "submit", "drbd.mount.njk", "--set=name=db", "--set=where=/mnt/db");
   writeFileSync(`${own}/writer.service`, SERVICE);
   await show(cluster, own, "start", `${own}/writer.service`);
