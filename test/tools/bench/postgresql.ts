@@ -166,7 +166,11 @@ async function measureFlotilla(bed: Bed, rig: Rig, programs: string) {
       switchover: () => cluster.expect("switchover", "db"),
     });
   }
-  await measureThroughput(bed, cluster, programs);
+  await measureThroughput(bed, cluster, programs).catch(async (error) => {
+    for (const { exec } of rig.machines)
+      bed.say(await exec("journalctl", "-n60", "-uflotillad", "-uflotilla-guard*", "-udb@*"));
+    throw error;
+  });
 }
 
 const benchOf = (...parts: (typeof measureFlotilla)[]): Bench => ({
