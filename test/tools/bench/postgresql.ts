@@ -58,17 +58,14 @@ async function setUpByHand([primary, ...standbys]: readonly Machine[], programs:
   const data = "/srv/local/hand/pgdata";
   const settings = `listen_addresses = '*'\ncheckpoint_timeout = 1min\nmax_wal_size = 256MB\nwal_keep_size = 256MB
 wal_log_hints = on\nsynchronous_standby_names = 'ANY 1 (*)'`;
+  // A transient unit on the port of the stopped replica set would count as its escape, which the fence kills.
+  const unit = `[Service]\nUser=postgres\nType=notify\nKillMode=mixed\nKillSignal=INT\nExecStart=${programs}/postgres -D ${data}`;
   const start = (machine: Machine) =>
     machine.exec(
-      "systemd-run",
-      "--unit=hand",
-      "--uid=postgres",
-      "-pType=notify",
-      "-pKillMode=mixed",
-      "-pKillSignal=INT",
-      `${programs}/postgres`,
-      "-D",
-      data,
+      "sh",
+      "-ec",
+      'echo "$0" >/run/systemd/system/hand.service; systemctl daemon-reload; systemctl start hand',
+      unit,
     );
   const machines = [primary, ...standbys];
   for (const machine of machines) await machine.exec("install", "-d", "-o", "postgres", "/srv/local/hand");
