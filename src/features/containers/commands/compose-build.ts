@@ -57,7 +57,7 @@ export async function buildImages(
   const open = builds.filter((build) => explicitPlatform(build) === undefined);
   const machines = await askPlatforms(client, conversion);
   const home = known.find((unit) => unit.name === `${name}.service`)?.machine?.id;
-  const { platform, warning } = choosePlatform(open.length > 0 ? machines : [], home);
+  const { platform, warning } = choosePlatform(machines, home);
   // A needless option could change the image's ID, and so restart an unchanged service. Without the label, Podman 4 would take
   // an image FROM scratch from its cache, whatever its platform.
   const added =
