@@ -147,8 +147,9 @@ test("all are adopted: redis runs once, under the new cluster, with what the old
     Object.values(await standings()).every((standing) => standing === "adopted"),
   );
   await waitUntil(SETTLE_MS_MAX, "redis runs", async () => (await whereActive(redis)).length === 1);
-  const { stdout } = await restored("list-units", "--fields=unit,active", "--no-legend");
-  assert.match(stdout, /app-redis\.service\s+active/);
+  await waitUntil(SETTLE_MS_MAX, "the new cluster lists redis as active", async () =>
+    /app-redis\.service\s+active/.test((await restored("list-units", "--fields=unit,active")).stdout),
+  );
 });
 
 test("the only member is stopped for longer than a lease: nothing restarts", async () => {

@@ -11,7 +11,8 @@ import { startOf } from "../fixtures/scene.ts";
 
 const rig = await openTestRig(import.meta.url, { machines: 4 });
 mkdirSync(`${rig.storage.directory}/data`);
-const cluster = await bootstrapCluster(rig);
+// The lease must outlast a change of leader while another rig runs.
+const cluster = await bootstrapCluster(rig, undefined, {}, "[lease]\nttl_ms = 8000\n");
 const { expect, client } = cluster;
 const [, friend, stolen, away] = rig.machines as [Machine, Machine, Machine, Machine];
 const redis = "app-redis.service";

@@ -133,7 +133,7 @@ set = { every_s = 2 }
     "the old one is gone",
     async () => (await scene.unit("shop-old.service")) === undefined,
   );
-  assert.match(await expect("journal", "--lines=100", "apply.service"), "1 new, 1 removed");
+  await scene.untilLogged("apply.service", "1 new, 1 removed");
 });
 
 test.run();

@@ -26,8 +26,7 @@ test("the story: a global mount, redis on it, instances of a template", async ()
   const instances = [1, 2, 3].map((number) => `app-hellodb@${number}.service`);
   await expect("start", ...instances);
   const homes = await Promise.all(instances.map((unit) => scene.home(unit)));
-  const log = await expect("journal", "--output=cat", "app-hellodb@2.service");
-  assert.match(log, "hello from 2");
+  await scene.untilLogged("app-hellodb@2.service", "hello from 2");
   assert.ok(new Set(homes).size > 1, "the instances are spread over machines");
 
   const units = await listed("list-units");
@@ -115,7 +114,7 @@ test("a unit that fails is said to have failed, and can be started once it is me
     "ExecStart=/bin/sh -c 'echo it leaks; exit 3'",
   );
   assert.match((await refused("start", broken)).stderr, /unit leak.service failed on .*\/[\d.]+\)?$/m);
-  assert.match(await expect("journal", "leak.service"), "it leaks");
+  await scene.untilLogged("leak.service", "it leaks");
   assert.match((await refused("status", "leak.service")).code.toString(), "3");
   await expect("start", "--replace", write("leak.service", ...sleeper));
   assert.is((await whereActive("leak.service")).length, 1);
@@ -132,7 +131,7 @@ test("broken files: their line is named, and nothing is taken", async () => {
 
 test("a start that hangs can be taken back", async () => {
   const file = write("hangs.service", "[Service]", "Type=notify", "ExecStart=/bin/sleep infinity");
-  const { code, stderr } = await refused("start", "--timeout=1", file);
+  const { code, stderr } = await refused("start", "--timeout=4", file);
   assert.is(code, 6);
   assert.match(stderr, /activating start on/);
   await expect("stop", "hangs.service");
@@ -221,7 +220,7 @@ test("a mount whose server has no such export: the reason is shown, and it can b
   const service = write("late.service", "[Unit]", "RequiresMountsFor=/mnt/late", ...sleeper);
   const { stderr } = await refused("start", mount, service);
   assert.match(stderr, /unit mnt-late.mount failed on .*\/[\d.]+\)?$/m);
-  assert.match(await expect("journal", "mnt-late.mount"), "access denied by server while mounting");
+  await scene.untilLogged("mnt-late.mount", "access denied by server while mounting");
 
   await rig.machines[0]?.exec("mkdir", "/srv/nas/late");
   await expect("start", "mnt-late.mount", "late.service");

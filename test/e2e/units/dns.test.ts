@@ -136,11 +136,11 @@ test("a member that reaches no leader tells nothing rather than what was", async
   for (const machine of [home, other])
     await machine.exec("systemctl", "kill", "--signal=CONT", "flotillad.service");
   await scene.untilWhole();
-  const now = await scene.home(redis);
+  // Its lease may have expired meanwhile, so redis may still move.
   await waitUntil(
     20_000,
     "it tells again",
-    async () => (await told(one, "app-redis.flotilla")) === now.address,
+    async () => (await told(one, "app-redis.flotilla")) === (await scene.unit(redis))?.machine?.address,
   );
 });
 

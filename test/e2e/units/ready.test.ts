@@ -52,7 +52,9 @@ test("each unit goes where it was foretold, after about as long", async () => {
     const unit = await scene.unit("db.service").catch(() => undefined);
     waitMs = Math.max(waitMs, 1000 * Number(/ in ([\d.]+) s/.exec(unit?.pending ?? "")?.[1] ?? 0));
     const active = await scene.whereActive("db.service");
-    return active.length > 0;
+    return (
+      active.length > 0 && unit?.machine?.address !== home.address && unit?.observed[0]?.active === "active"
+    );
   });
   // The prediction counts from the last renewal before `ready`, and the cut may come sooner after another one. The age of a
   // renewal depends on the host's load, and only the TTL limits it.
