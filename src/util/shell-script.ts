@@ -1,3 +1,4 @@
+import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 
 /** Defined in bundles, which have no src/ beside them: see bundle-scripts.mjs. */
@@ -33,3 +34,7 @@ export function shellScript(
 
 /** Precedes a script with the functions durable_rename and durable_write. */
 export const withDurableWrites = (script: string): string => `${textOf("util/durable.sh")}${script}`;
+
+/** A number that changes with the script. A unit's files are pushed again only when their version differs from that on the machine. */
+export const scriptVersion = (script: string): number =>
+  createHash("sha256").update(script).digest().readUInt32BE();

@@ -1,4 +1,3 @@
-import { createHash } from "node:crypto";
 import { z } from "zod";
 import type { UnitRecord } from "../../core/cluster/state.ts";
 import { filesDirectory } from "../../core/lease/paths.ts";
@@ -11,7 +10,7 @@ import type { View } from "../../core/schedule/view.ts";
 import { parseUnitWith, type Unit } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { faultsIn } from "../../util/faults.ts";
-import { shellScript } from "../../util/shell-script.ts";
+import { scriptVersion, shellScript } from "../../util/shell-script.ts";
 import { formatAddressHook } from "../addresses/options.ts";
 import { addressUnitsFor } from "../addresses/scripts.ts";
 import { type DataOptions, derivedNames } from "../datasets/options/data.ts";
@@ -238,7 +237,7 @@ export function builtInHookScript(): NonNullable<typeof builtIn> {
   if (builtIn) return builtIn;
   const parts = HOOK_PARTS.map((part) => shellScript(`features/replica-sets/scripts/postgresql/${part}.sh`));
   const text = [...programScripts("postgresql-start"), ...parts].join("\n");
-  builtIn = { text, version: createHash("sha256").update(text).digest().readUInt32BE() };
+  builtIn = { text, version: scriptVersion(text) };
   return builtIn;
 }
 
@@ -252,7 +251,6 @@ function withBuiltInHook({ catalog, state }: View, record: UnitRecord, machine: 
   const files = [{ name: HOOK_FILE, text }, ...pooled.map((text) => ({ name: "pool-dataset", text }))].map(
     (file) => ({ kind: "file", ...file, mode: 0o600, isSecret: false }) as const,
   );
-  // Files are pushed again only when their version differs from that on the machine.
   const filesVersion = (record.filesVersion ?? 0) + version + pooled.length;
   return { ...record, files: [...(record.files ?? []), ...files], filesVersion };
 }

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import type { UnitRecord } from "../../core/cluster/state.ts";
 import type { BindOperation, MachineLink } from "../../core/machine/link.ts";
 import { runScript } from "../../core/machine/script.ts";
 import type { CommandResult } from "../../core/machine/ssh/exec.ts";
@@ -8,7 +9,7 @@ import type { View } from "../../core/schedule/view.ts";
 import { isBind, isNetworkMount, type Mount } from "../../core/unit/mount.ts";
 import { type GivenFile, parseUnitWith, type Unit } from "../../core/unit/unit.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
-import { shellScript } from "../../util/shell-script.ts";
+import { scriptVersion, shellScript } from "../../util/shell-script.ts";
 import { mountOfVolume, storageAsserts } from "./decisions.ts";
 import { attachUnitName, type Driver, volumeDirectory, volumeOfUnit } from "./options.ts";
 import { type CopiesAnswer, machineNamed, parseCopies, releasedOwners, type VolumeProblem } from "./state.ts";
@@ -272,6 +273,8 @@ function interpretCall(
 
 // The unit that attaches a volume
 
+const DRIVER_FILE = "driver.sh";
+
 /**
  * The unit that attaches the volume of a mount. systemd starts it before the mount and stops it after, with time limits,
  * and the lease fences it like any exclusive unit. Undefined for a mount without a driver.
@@ -283,9 +286,22 @@ export function attachUnitFor(mount: Unit): Unit | undefined {
   const shipped = drivers[driver.name];
   const files: GivenFile[] = [
     { kind: "file", name: "attach.sh", text: attachScript },
-    ...(shipped === undefined ? [] : [{ kind: "file", name: "driver.sh", text: shipped } as const]),
+    ...(shipped === undefined ? [] : [{ kind: "file", name: DRIVER_FILE, text: shipped } as const]),
   ];
   return parseUnitWith(name, textFor(mount, driver, files), files);
+}
+
+/** Replaces the included driver that an earlier release stored. The definition is unchanged, so nothing restarts. */
+function withCurrentDriver(record: UnitRecord): UnitRecord {
+  const { name, text, files = [], filesVersion = 0 } = record;
+  const stored = volumeOfUnit(name) && files.find((file) => file.name === DRIVER_FILE);
+  const current = stored && drivers[/attach\.sh attach (\S+)/.exec(text)?.[1] ?? ""];
+  if (!stored || !current || current === stored.text) return record;
+  return {
+    ...record,
+    files: files.map((file) => (file === stored ? { ...file, text: current } : file)),
+    filesVersion: filesVersion + scriptVersion(current),
+  };
 }
 
 /** By default services start after all local mounts. Only without default dependencies can this one start before its mount. */
@@ -621,9 +637,10 @@ declare module "../../core/machine/link.ts" {
 
 export const hooks: ScriptHooks = {
   operations,
-  extendUnit: (view, { name }, machine) => ({
-    additions: storageAsserts(view, name),
-    environment: volumeEnvironment(view, name, machine),
+  extendUnit: (view, record, machine) => ({
+    record: withCurrentDriver(record),
+    additions: storageAsserts(view, record.name),
+    environment: volumeEnvironment(view, record.name, machine),
   }),
   beforeRemovalStep: expectReleased,
   failureFile: (_view, unit) => {

@@ -1,8 +1,8 @@
-import { createHash } from "node:crypto";
 import { replacementOf } from "../../../compat/released-programs.ts";
 import type { UnitRecord } from "../../../core/cluster/state.ts";
 import { type Attachment, wholeText } from "../../../core/unit/attachment.ts";
 import { parseUnitWith, type Unit } from "../../../core/unit/unit.ts";
+import { scriptVersion } from "../../../util/shell-script.ts";
 import { isDerived } from "../options/data.ts";
 import { btrfsScript, programLines, programText } from "./program.ts";
 
@@ -71,11 +71,7 @@ function supply(record: UnitRecord): SuppliedUnit {
   const names = [...(input ? [input] : []), ...(needsScript ? [BTRFS_SCRIPT] : [])];
   if (names.length === 0) return { record, steps: [] };
   const programs = names.map(programFile);
-  // Files are pushed again only when their version differs from that on the machine.
-  const version = createHash("sha256")
-    .update(programs.map((file) => file.text).join())
-    .digest()
-    .readUInt32BE();
+  const version = scriptVersion(programs.map((file) => file.text).join());
   return {
     record: {
       ...record,

@@ -4,7 +4,12 @@ import * as assert from "uvu/assert";
 import { createView } from "../../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
 import { attachUnitName } from "../../../../src/features/volumes/options.ts";
-import { volumeEnvironment } from "../../../../src/features/volumes/scripts.ts";
+import {
+  attachUnitFor,
+  drbdDriver,
+  hooks,
+  volumeEnvironment,
+} from "../../../../src/features/volumes/scripts.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
 
 const mount = "mnt-db.mount";
@@ -49,6 +54,20 @@ test("a machine is told that its copy was not whole when it was last known", () 
 test("other units are told nothing of the kind", () => {
   const { state } = clusterWithVolume();
   assert.equal(volumeEnvironment(createView(state, parseUnit), mount, "m1"), []);
+});
+
+test("machines get the current driver in place of the one that an earlier release stored", () => {
+  const { state } = clusterWithVolume();
+  const { text, attachments } = attachUnitFor(parseUnit(mount, state.units.get(mount).text));
+  const current = { ...state.units.get(unit), text, files: attachments, filesVersion: 7 };
+  const files = attachments.map((file) => (file.text === drbdDriver ? { ...file, text: "earlier" } : file));
+  const installed = (record) => hooks.extendUnit(createView(state, parseUnit), record, "m1").record ?? record;
+  const upgraded = installed({ ...current, files });
+  assert.equal({ ...upgraded, filesVersion: 7 }, current);
+  assert.is.not(upgraded.filesVersion, 7, "the files are pushed again");
+  assert.equal(installed(current), current);
+  const ownUnit = { ...current, files, name: "own.service" };
+  assert.equal(installed(ownUnit), ownUnit);
 });
 
 test.run();
