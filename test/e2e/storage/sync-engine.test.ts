@@ -40,6 +40,7 @@ interface Volume {
   readonly mode: "create" | "force" | "alone" | "paired";
   readonly mount: "yes" | "no";
   readonly bytes: number;
+  readonly addressOf: (machine: Machine) => string;
 }
 
 let epoch = Date.now();
@@ -62,12 +63,20 @@ function commit(change: Partial<Volume>): void {
 }
 
 async function apply(machine: Machine, overrides: Report = {}): Promise<Report> {
-  const { primary, secondary, mode, mount, bytes } = volume;
+  const { primary, secondary, mode, mount, bytes, addressOf } = volume;
   const peer = machine === primary ? secondary : primary;
   const order = {
-    ...{ epoch, mode, bytes, unit: "db.service", number: 7, copy: copyOf(machine), address: machine.address },
+    ...{
+      epoch,
+      mode,
+      bytes,
+      unit: "db.service",
+      number: 7,
+      copy: copyOf(machine),
+      address: addressOf(machine),
+    },
     ...(machine === primary ? { role: "primary", mount } : { role: "secondary", mount: "no" }),
-    ...(peer && { peer: peer.address, peer_copy: copyOf(peer) }),
+    ...(peer && { peer: addressOf(peer), peer_copy: copyOf(peer) }),
     ...{ secret: "5ec2e7", encrypted: "no", record: btoa(mode), ...overrides },
   };
   const lines = Object.entries(order).map((pair) => pair.join(" "));
@@ -172,7 +181,8 @@ function scenario(name: string, body: () => Promise<void>): void {
   test(name, async () => {
     try {
       await Promise.all(rig.machines.map(reset));
-      commit({ primary: m1, secondary: m2, mode: "create", mount: "yes", bytes: 512 * MIB });
+      const addressOf = ({ address }: Machine): string => address;
+      commit({ primary: m1, secondary: m2, mode: "create", mount: "yes", bytes: 512 * MIB, addressOf });
       await mirror();
       await startWriter(m1);
       await body();
@@ -196,6 +206,25 @@ scenario("a move ends foreign holders, and keeps the connection and unsynced wri
   await swap();
   assert.is(await shell(m2, `cat ${MOUNT}/note`), "unsynced");
   assert.not.match(await shell(m1, "dmesg"), "Connection closed");
+});
+
+scenario("the copies also connect by IPv6 addresses, and by names", async () => {
+  const ipv6 = ({ name }: Machine): string => `fdf1:18::${name.slice(1)}`;
+  const hostName = ({ name }: Machine): string => `${name}.example.test`;
+  const hosts = [m1, m2].map((machine) => `${ipv6(machine)} ${hostName(machine)}`).join("\n");
+  for (const machine of [m1, m2])
+    await shell(
+      machine,
+      `modprobe ipv6; read -r _ card _ < <(ip -o address show to ${machine.address})
+      ip address add ${ipv6(machine)}/64 dev "$card" nodad; echo '${hosts}' >>/etc/hosts`,
+    );
+  for (const addressOf of [ipv6, hostName]) {
+    commit({ mode: "alone", addressOf });
+    await mirror();
+    assert.match(await shell(m1, "drbdsetup show"), `ipv6 [${ipv6(m2)}]`);
+    await untilWriting(m1);
+  }
+  await swap();
 });
 
 scenario("an isolated primary acknowledges nothing, and rejoins after a failover", async () => {

@@ -10,13 +10,14 @@ import { areAllReady } from "../../tools/rig/cluster.ts";
 import { installPackages } from "../../tools/rig/install.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
 import { until } from "../../tools/story/telling.ts";
+import { commandsOn } from "../fixtures/commands.ts";
 import { LIMIT_MS, openKernelCluster } from "../fixtures/debian-kernel.ts";
 import { describeSyncCluster } from "../fixtures/sync-cluster.ts";
 
 // A Compose project with a synchronous volume fails over on Debian's kernel. No other kernel of the rig has WireGuard.
 
 const site = await openKernelCluster(import.meta.url, {
-  packages: ["drbd-utils", "xfsprogs", "wireguard-tools"],
+  packages: ["drbd-utils", "xfsprogs", "wireguard-tools", "nftables"],
 });
 await installPackages(console.log, [{ name: "tcpdump", provides: "tcpdump" }]);
 const { cluster, workers } = site;
@@ -28,15 +29,14 @@ services:
     build: image
     command: nc -ll -p 7000 -e sh /server
     ports: ["7000:7000"]
-    volumes: ["./server:/server:ro", "data:/data"]
-volumes: { data: }
+    volumes: ["./server:/server:ro", "./data:/data"]
 `;
 /** Echoes each line once it is on disk. */
 const server =
   'while read -r line; do echo "$line" >>/data/log && sync /data/log /data && echo "$line"; done\n';
 
 const RECORD = "confidential-record";
-const acknowledged: string[] = [];
+const acknowledged = ["imported"];
 let sent = 0;
 
 /** Waits for 100 acknowledged writes, and keeps writing while `action` runs. */
@@ -103,10 +103,30 @@ async function capture(action: () => Promise<void>): Promise<Buffer> {
   return readFileSync(file);
 }
 
+const [first, second] = workers;
+const { call } = commandsOn(cluster);
+const project = site.writeProject("log", { "compose.yaml": composeFile, server });
+const importData = () => call(["data", "import", project, "--from", `${first.name}:/srv/log`, "--yes"]);
+const operate = async (verb: string, ...args: string[]) =>
+  JSON.parse(
+    await cluster.expect(verb, `${cluster.rig.directory}/operator/cluster.toml`, "--json", "--yes", ...args),
+  );
+
+/** Admits only SSH, and what bootstrap asks for. */
+async function enableFirewalls(): Promise<void> {
+  const rules = `table inet own { chain incoming { type filter hook input priority 0; policy drop
+    ct state established,related accept; iif lo accept; tcp dport 22 accept; }; }`;
+  await Promise.all(workers.map((worker) => worker.exec("sh", "-c", 'echo "$0" | nft -f -', rules)));
+  for (const { about, commands = [] } of (await operate("bootstrap", "--dry-run")).warnings)
+    await workers.find(({ name }) => name === about)?.exec("sh", "-ec", commands.join("\n"));
+}
+
 async function failOver(): Promise<void> {
-  await cluster.expect("apply", site.writeProject("log", { "compose.yaml": composeFile, server }));
-  const first = await cluster.home("log.service");
-  const second = workers.find((machine) => machine !== first)!;
+  await enableFirewalls();
+  await first.exec("sh", "-ec", "mkdir -p /srv/log/data; echo imported >/srv/log/data/log");
+  const { stdout, stderr } = await importData();
+  assert.match(stdout, "Imported log", stderr);
+  await cluster.expect("apply", project);
   await untilServing(first, 2);
 
   const packets = await capture(async () => {
@@ -130,10 +150,29 @@ async function failOver(): Promise<void> {
   console.log(`${acknowledged.length} writes were acknowledged, and ${packets.length} bytes captured`);
 }
 
-test("writes cross the network encrypted, and survive a power cut and the move back", () =>
+test("imported data and new writes cross firewalls encrypted, and survive a power cut and the move back", () =>
   failOver().catch(async (error) => {
     console.log(await describeSyncCluster(site));
     throw error;
   }));
+
+test("nothing is imported below a volume that is not mounted", async () => {
+  await cluster.expect("destroy", "log");
+  const isDown = async () => !(await first.exec("cat", "/proc/drbd")).includes("cs:");
+  await until("the volume is down", isDown, LIMIT_MS);
+  const { stdout, stderr } = await importData();
+  assert.match(stderr, "is not mounted", stdout + stderr);
+});
+
+test("after uninstall, the printed command mounts the data", async () => {
+  const { changes } = await operate("uninstall");
+  const { about, what } = changes.find(({ what }) => what.startsWith("keep the current data"));
+  const read = `${what.split("`")[1]}; find /mnt/data -type f -name log -exec cat {} +`;
+  const stored = (await workers.find(({ name }) => name === about)!.exec("sh", "-ec", read)).split("\n");
+  assert.equal(
+    acknowledged.filter((line) => !stored.includes(line)),
+    [],
+  );
+});
 
 test.run();
