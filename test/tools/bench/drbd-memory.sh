@@ -16,7 +16,6 @@ connect_wireguard() {
 # create_disk NUMBER MEGABYTES: prints the name of a new block device.
 create_disk() {
   if [ "$case" = raw ]; then
-    addpart /dev/vda "$1" "$(cat /sys/block/vda/vda*/size 2>/dev/null | awk '{ n += $1 } END { print n + 2048 }')" $(($2 * 2048))
     echo "/dev/vda$1"
   else
     fallocate -l "$2M" "/var/disk$1"
@@ -45,7 +44,8 @@ EOF
 
 prepare() {
   local device=/dev/drbd$own
-  # udev would delete partitions that no table lists.
+  [ "$case" != raw ] || printf '%s\n' 'label: gpt' /dev/vda{1,2}:size=40M /dev/vda{11,12}:size=400M | sfdisk -q /dev/vda
+  udevadm settle
   udevadm control --stop-exec-queue
   sysctl -q kernel.hung_task_timeout_secs=15 kernel.printk=7
   [[ $case != *reserve ]] || sysctl -q vm.min_free_kbytes=45056

@@ -46,7 +46,7 @@ async function measure(name: string, { runs, report, say }: Bed): Promise<void> 
     ...{ name: "drbd-memory", machines: 2, releases: ["trixie"], kernels: ["debian", "debian"], say },
     // The worst case: on larger machines, transparent huge pages raise the kernel's memory reserve.
     qemu: [{ memoryMb: 512 }, { memoryMb: 512 }],
-    packages: ["drbd-utils", "xfsprogs", "wireguard-tools", "util-linux-extra"],
+    packages: ["drbd-utils", "xfsprogs", "wireguard-tools", "fdisk"],
   });
   const step = (verb: string, index: number): string[] => [
     ...["bash", "-c", script, "drbd-memory", verb, name],
