@@ -23,13 +23,13 @@ await installPackages(console.log, [{ name: "tcpdump", provides: "tcpdump" }]);
 const { cluster, workers } = site;
 
 const composeFile = `
-x-flotilla: { standby: sync 512M }
+x-flotilla: { standby: sync 512M, paths: { /srv/log: replicated } }
 services:
   server:
     build: image
     command: nc -ll -p 7000 -e sh /server
     ports: ["7000:7000"]
-    volumes: ["./server:/server:ro", "./data:/data"]
+    volumes: ["./server:/server:ro", "/srv/log:/data"]
 `;
 /** Echoes each line once it is on disk. */
 const server =
@@ -106,7 +106,7 @@ async function capture(action: () => Promise<void>): Promise<Buffer> {
 const [first, second] = workers;
 const { call } = commandsOn(cluster);
 const project = site.writeProject("log", { "compose.yaml": composeFile, server });
-const importData = () => call(["data", "import", project, "--from", `${first.name}:/srv/log`, "--yes"]);
+const importData = () => call(["data", "import", project, "--from", first.name, "--yes"]);
 const operate = async (verb: string, ...args: string[]) =>
   JSON.parse(
     await cluster.expect(verb, `${cluster.rig.directory}/operator/cluster.toml`, "--json", "--yes", ...args),
@@ -123,7 +123,7 @@ async function enableFirewalls(): Promise<void> {
 
 async function failOver(): Promise<void> {
   await enableFirewalls();
-  await first.exec("sh", "-ec", "mkdir -p /srv/log/data; echo imported >/srv/log/data/log");
+  await first.exec("sh", "-ec", "mkdir /srv/log; echo imported >/srv/log/log");
   const { stdout, stderr } = await importData();
   assert.match(stdout, "Imported log", stderr);
   await cluster.expect("apply", project);
@@ -156,12 +156,14 @@ test("imported data and new writes cross firewalls encrypted, and survive a powe
     throw error;
   }));
 
-test("nothing is imported below a volume that is not mounted", async () => {
+test("a destroyed project refuses an import, and finds its data again", async () => {
   await cluster.expect("destroy", "log");
   const isDown = async () => !(await first.exec("cat", "/proc/drbd")).includes("cs:");
   await until("the volume is down", isDown, LIMIT_MS);
   const { stdout, stderr } = await importData();
-  assert.match(stderr, "is not mounted", stdout + stderr);
+  assert.match(stderr, "volume that is not mounted", stdout + stderr);
+  await cluster.expect("apply", project);
+  assert.equal(await lostWrites(await cluster.home("log.service")), []);
 });
 
 test("after uninstall, the printed command mounts the data", async () => {

@@ -6,6 +6,7 @@ import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { isBelow } from "../../../core/unit/values.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
 import { describeError } from "../../../util/error.ts";
+import { volumeNameIn } from "../../datasets/options/data.ts";
 import { dataDirectoryOf } from "../options/compose.ts";
 import { pathStates } from "../scripts/inspect-paths.ts";
 
@@ -28,6 +29,9 @@ const storageSurvey = z.strictObject({
       machine: machineRef,
       directory: z.string().describe("where its files are, also while the project is stopped"),
       isUsed: z.boolean().describe("whether the project has run with it"),
+      isUnmounted: z
+        .boolean()
+        .describe("it is on the synchronous volume of a destroyed project, so `found` lacks its files"),
     })
     .nullable(),
   homes: z.record(z.string(), z.string()).describe("the machine ID of each placed unit of any project"),
@@ -96,6 +100,7 @@ async function surveyStorage(
           machine: machineRefOf(leading, dataset.machine),
           directory: prefix + declared,
           isUsed: dataset.stay > 0,
+          isUnmounted: volumeNameIn(prefix) !== undefined && !units.has(`${project}.service`),
         }
       : null,
     homes: Object.fromEntries(placed.map(({ unit, machine }) => [unit, machine])),

@@ -41,6 +41,8 @@ put_in_place() {
 # copy DATASET whole|parts BYTES [SOURCE RELATIVE-TARGET]... Nothing appears in the dataset before everything has been copied.
 copy() {
   dataset=$1 extent=$2 staging=$1.importing targets=()
+  # A later mount would hide the copy.
+  [ "$extent" = whole ] || [ -d "$dataset" ] || fail "$dataset is missing, or its file system is not mounted"
   mkdir -p "${dataset%/*}"
   exec 9>"/run/flotilla-import-${dataset##*/}"
   flock -w 10 9 || fail "another import of this project is in progress"

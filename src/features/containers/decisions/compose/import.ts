@@ -68,6 +68,11 @@ export function planImport(
   survey: StorageSurvey,
   deployed: readonly DeployedStorage[],
 ): { readonly copies: Copy[]; readonly warnings: string[] } {
+  if (survey.dataset?.isUnmounted)
+    throw importError(
+      `${name} has data on a synchronous volume that is not mounted`,
+      `to add to them, apply the project and stop it; to replace them, first run flotillactl data delete ${name}`,
+    );
   const dataset = dataDirectoryOf(name);
   const own = deployed.filter(({ project }) => project === name);
   const containers = containersOf(name, origin);

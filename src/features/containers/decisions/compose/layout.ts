@@ -205,6 +205,14 @@ class Planner {
     return `flotillactl data import ${this.#project.files.label(".")} --from ${call(holder)}`;
   }
 
+  /** A refusal would leave no way forward, because only apply mounts the volume. */
+  #warnOfUnknownImport(value: Value, holder: Found | undefined): void {
+    if (holder)
+      value.warn(
+        `uses the project's existing volume, which has the files of ${holder.path} on ${call(holder)} only if they were imported`,
+      );
+  }
+
   #file({ source, first, hasReplicas }: Use, policy: Policy | undefined): Location | undefined {
     if (first.isReadOnly) return undefined;
     if (policy) return this.#inDataset(source);
@@ -238,7 +246,8 @@ class Planner {
     }
     if (owner !== undefined) return this.#inDataset(source, owner);
     const volume = root.get("volumes").get(first.source);
-    if (holder)
+    if (this.#survey?.dataset?.isUnmounted) this.#warnOfUnknownImport(volume, holder);
+    else if (holder)
       volume[isExternal(volume) ? "miss" : "warn"](
         `would start empty, but Docker has the volume ${source} on ${call(holder)}; first run ${this.#importCommand(holder)}, or remove that volume if a backup has newer files`,
       );
@@ -311,6 +320,7 @@ class Planner {
       first.value.refuse(
         `cannot replicate ${source}, because a part of it is in a dataset already; mount its other parts separately`,
       );
+    else if (this.#survey?.dataset?.isUnmounted) this.#warnOfUnknownImport(first.value, holder);
     else if (holder && !outer)
       first.value.miss(
         `would start without the files in ${holder.path} on ${call(holder)}; stop the project and run ${this.#importCommand(holder)}, or rename that path if a backup has newer files`,

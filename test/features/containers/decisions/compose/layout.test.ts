@@ -108,6 +108,24 @@ test("a declaration releases the project, and a replicated path must be imported
   );
 });
 
+test("the originals of an import do not block a project whose volume is not mounted", () => {
+  const survey = {
+    ...surveyOf(on("m2", "/a"), on("m2", "/var/lib/docker/volumes/v/_data")),
+    dataset: { machine: { id: "m1", address: "m1" }, directory: dataset, isUsed: true, isUnmounted: true },
+  };
+  const project = apply(
+    "/a:/a, v:/v",
+    `${declare("/a: replicated")}volumes: { v: { external: true } }`,
+    survey,
+  );
+  assert.equal(binds(project), [`${dataset}/paths/a:/a`, `${dataset}/volumes/v:/v`]);
+  assert.equal(
+    project.reports.map((report) => /^warning .*only if they were imported/.test(report)),
+    [true, true],
+  );
+  assert.match(project.text("shop-web.container"), "expect_imported");
+});
+
 test("a project keeps its layout, whatever the machines have later", () => {
   const volumes = '"/a b%:/a", /b:/b, /b/c:/c, ~/d:/d:ro, ~/e:/e, ./app.db:/app.db, v:/v';
   const more = "volumes: { v: { name: media } }";
