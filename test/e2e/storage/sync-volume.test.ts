@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { skipFileIf } from "../../needs.ts";
+import { areAllReady } from "../../tools/rig/cluster.ts";
 import { rigAvailable } from "../../tools/rig/rig.ts";
 import { until } from "../../tools/story/telling.ts";
 import { describeSyncCluster, openSyncCluster } from "../fixtures/sync-cluster.ts";
@@ -69,6 +70,19 @@ step("a move to a third machine keeps unsynced writes, and deletes the replaced 
     async () => !(await former.exec("ls", "/var/lib/flotilla-copies")),
     LIMIT_MS,
   );
+});
+
+step("a copy whose files were deleted is reported, and a drain saves its data", async () => {
+  const home = await untilWriting(site);
+  await home.exec("sh", "-c", "rm -r /var/lib/flotilla-copies/*");
+  await untilVolume("the report", ({ problem }) => /were deleted/.test(problem));
+  assert.match((await cluster.ctl(["cluster", "status"])).stdout, "drain this machine");
+  await cluster.expect("machine", "drain", home.name);
+  await untilVolume("two other copies", ({ state, problem }) => state === "mirrored" && !problem);
+  await home.reboot();
+  await until("every machine is ready", () => areAllReady(cluster), LIMIT_MS);
+  await cluster.expect("machine", "undrain", home.name);
+  await expectNoLoss();
 });
 
 step("a filling volume grows", async () => {

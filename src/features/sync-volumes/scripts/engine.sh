@@ -727,6 +727,8 @@ converge() {
   load "$state/loop" loop
   read_capacity "$loop"
   if [[ $disk == @(Diskless|Failed) ]]; then problem "cannot read or write $directory: check the disk and the kernel's log"
+  elif ! has_files "$directory"; then
+    problem "the files in $directory were deleted, and last only while they are open: drain this machine, wait for two good copies, and reboot it"
   elif ((capacity + 512 <= order[bytes])); then grow_file; fi
   "converge_${order[role]}"
   observe
