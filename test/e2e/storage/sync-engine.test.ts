@@ -235,6 +235,19 @@ scenario("an isolated primary acknowledges nothing, and rejoins after a failover
   await swap();
 });
 
+scenario("a suspended primary goes down although its unmount keeps failing at once", async () => {
+  m2.partition();
+  await expectSuspended(m1);
+  // With a single try, this guest gives up an unmount as quickly as real hardware does.
+  await shell(m1, `grep -q 'tries < 10' ${ENGINE}; sed -i 's/tries < 10/tries < 1/' ${ENGINE}`);
+  const before = acksOf(m1).length;
+  assert.is(await engine(m1, `down db.service ${epoch}`), `epoch ${epoch}`);
+  assert.is(acksOf(m1).length, before);
+  m2.heal();
+  await mirror();
+  await expectNoLoss(m1);
+});
+
 scenario("a suspended primary frees its writer when the lease ends, and remains current", async () => {
   await shell(
     m1,

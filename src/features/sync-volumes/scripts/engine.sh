@@ -638,17 +638,19 @@ abandon() {
   kill_users && attempt "resume I/O" drbdsetup resume-io "$minor" && observe
 }
 
+is_released() { [ "$role" != Primary ] && is_idle; }
+
 take_down() { # HUNDREDTHS to wait for the unmount
   observe
   [ -n "$copy" ] || return 0
   clock
   local deadline=$((now + $1))
-  while [ "$role" = Primary ] || ! is_idle; do
+  until is_released; do
     ((now < deadline)) || problem "$mount_point is still being unmounted" || return
     start_task release
     # An unmount that has begun can finish cleanly on this copy.
     await 300 is_inaccessible
-    await 50 is_idle || is_resumed || abandon
+    await 50 is_released || is_resumed || abandon
     observe
     clock
   done
