@@ -294,8 +294,9 @@ export function attachUnitFor(mount: Unit): Unit | undefined {
 /** Replaces the included driver that an earlier release stored. The definition is unchanged, so nothing restarts. */
 function withCurrentDriver(record: UnitRecord): UnitRecord {
   const { name, text, files = [], filesVersion = 0 } = record;
-  const stored = volumeOfUnit(name) && files.find((file) => file.name === DRIVER_FILE);
-  const current = stored && drivers[/attach\.sh attach (\S+)/.exec(text)?.[1] ?? ""];
+  if (volumeOfUnit(name) === undefined) return record;
+  const stored = files.find((file) => file.name === DRIVER_FILE);
+  const current = drivers[/attach\.sh attach (\S+)/.exec(text)?.[1] ?? ""];
   if (!stored || !current || current === stored.text) return record;
   return {
     ...record,

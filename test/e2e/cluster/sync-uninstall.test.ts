@@ -2,20 +2,21 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { skipFileIf } from "../../needs.ts";
 import { rigAvailable } from "../../tools/rig/rig.ts";
-import { describeSyncCluster, openSyncCluster, untilMirrored } from "../fixtures/sync-cluster.ts";
+import {
+  describeSyncCluster,
+  openSyncCluster,
+  runWithClusterFile,
+  untilMirrored,
+} from "../fixtures/sync-cluster.ts";
 import { acknowledgements, audit, untilWriting, WRITER_DATA, writerUnit } from "../fixtures/sync-writer.ts";
 
 skipFileIf(rigAvailable());
 const site = await openSyncCluster({ name: "test-sync-uninstall" });
 const { cluster, workers } = site;
-const run = async (verb: string, ...args: string[]) =>
-  JSON.parse(
-    await cluster.expect(verb, `${cluster.rig.directory}/operator/cluster.toml`, "--json", "--yes", ...args),
-  );
 
 test("bootstrap names a missing package, and has nothing left to change", async () => {
   await workers[0]!.exec("mv", "/usr/sbin/mkfs.xfs", "/");
-  const { changes, warnings } = await run("bootstrap", "--dry-run").finally(() =>
+  const { changes, warnings } = await runWithClusterFile(cluster, "bootstrap", "--dry-run").finally(() =>
     workers[0]!.exec("mv", "/mkfs.xfs", "/usr/sbin"),
   );
   assert.equal(changes, []);
@@ -34,7 +35,7 @@ test("uninstall leaves clean images, and a kept service runs on the current one"
     const primary = await untilWriting(site);
     const secondary = copies.find((machine) => machine !== primary)!;
     const last = acknowledgements(site).at(-1)!.record;
-    const { changes } = await run("uninstall", "--keep-services");
+    const { changes } = await runWithClusterFile(cluster, "uninstall", "--keep-services");
     const lineOf = ({ name }): string =>
       changes.find(({ about, what }) => about === name && what.includes("data.img")).what;
     assert.match(lineOf(primary), /^keep the current data of writer.service; `mount /);

@@ -12,7 +12,7 @@ import type { Machine } from "../../tools/rig/rig.ts";
 import { until } from "../../tools/story/telling.ts";
 import { commandsOn } from "../fixtures/commands.ts";
 import { LIMIT_MS, openKernelCluster } from "../fixtures/debian-kernel.ts";
-import { describeSyncCluster } from "../fixtures/sync-cluster.ts";
+import { describeSyncCluster, runWithClusterFile } from "../fixtures/sync-cluster.ts";
 
 // A Compose project with a synchronous volume fails over on Debian's kernel. No other kernel of the rig has WireGuard.
 
@@ -107,17 +107,14 @@ const [first, second] = workers;
 const { call } = commandsOn(cluster);
 const project = site.writeProject("log", { "compose.yaml": composeFile, server });
 const importData = () => call(["data", "import", project, "--from", first.name, "--yes"]);
-const operate = async (verb: string, ...args: string[]) =>
-  JSON.parse(
-    await cluster.expect(verb, `${cluster.rig.directory}/operator/cluster.toml`, "--json", "--yes", ...args),
-  );
 
 /** Admits only SSH, and what bootstrap asks for. */
 async function enableFirewalls(): Promise<void> {
   const rules = `table inet own { chain incoming { type filter hook input priority 0; policy drop
     ct state established,related accept; iif lo accept; tcp dport 22 accept; }; }`;
   await Promise.all(workers.map((worker) => worker.exec("sh", "-c", 'echo "$0" | nft -f -', rules)));
-  for (const { about, commands = [] } of (await operate("bootstrap", "--dry-run")).warnings)
+  for (const { about, commands = [] } of (await runWithClusterFile(cluster, "bootstrap", "--dry-run"))
+    .warnings)
     await workers.find(({ name }) => name === about)?.exec("sh", "-ec", commands.join("\n"));
 }
 
@@ -167,7 +164,7 @@ test("a destroyed project refuses an import, and finds its data again", async ()
 });
 
 test("after uninstall, the printed command mounts the data", async () => {
-  const { changes } = await operate("uninstall");
+  const { changes } = await runWithClusterFile(cluster, "uninstall");
   const { about, what } = changes.find(({ what }) => what.startsWith("keep the current data"));
   const read = `${what.split("`")[1]}; find /mnt/data -type f -name log -exec cat {} +`;
   const stored = (await workers.find(({ name }) => name === about)!.exec("sh", "-ec", read)).split("\n");
