@@ -9,6 +9,9 @@ export function addExamples(command: Command, lines: readonly string[]): Command
 export const everydayCommands: readonly string[] = [
   "init",
   "bootstrap",
+  "render",
+  "submit",
+  "start",
   "apply",
   "rollback",
   "list-units",
@@ -22,8 +25,7 @@ export const everydayCommands: readonly string[] = [
 ];
 
 const shortFooter = `
-Run flotillactl help COMMAND for the options and examples of a command.
-Run flotillactl help --all for all commands and the connection options.`;
+Run flotillactl help COMMAND for details, or flotillactl help --all for more.`;
 const fullFooter = `
 Run flotillactl help COMMAND for the options and examples of a command.
 A command can be abbreviated to any unambiguous prefix. The options above can
