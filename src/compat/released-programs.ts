@@ -5,6 +5,7 @@ import { createHash } from "node:crypto";
  * earlier releases lack settings that the present programs need: see known-faults.ts.
  */
 const replacements: ReadonlyMap<string, string> = new Map([
+  // 0.6.0
   ["9a8cc08bbe2bfbee", "save.files.sh"],
   ["31bebf65487f4bab", "save.redis.sh"],
   ["c8e9f9bee346235c", "save.postgresql.sh"],
@@ -31,6 +32,38 @@ const replacements: ReadonlyMap<string, string> = new Map([
   ["ada0312c8080bf1f", "mount.mariadb.sh"],
   ["74a913f73edf23e7", "mount.freeze.sh"],
   ["abd3a6c8437fb43c", "btrfs-copy.sh"],
+  // 0.7.0
+  ["fe6b61cd95642c2c", "save.files.sh"],
+  ["ff4696beb27fd9c8", "save.redis.sh"],
+  ["ff4696beb27fd9c8", "save.redis-rdb.sh"],
+  ["3d6337ece9352107", "save.postgresql.sh"],
+  ["ee74c8491b705669", "save.mariadb.sh"],
+  ["8eb4b414ff7984d2", "save.freeze.sh"],
+  ["5f96ec38ee97bf95", "archive.files.sh"],
+  ["4b5ce06db00e08cb", "archive.redis.sh"],
+  ["4b5ce06db00e08cb", "archive.redis-rdb.sh"],
+  ["eb29901e8bc36857", "archive.postgresql.sh"],
+  ["37815918bef2323d", "archive.mariadb.sh"],
+  ["dad8c4729a0b2fbe", "archive.freeze.sh"],
+  ["fa25372fb26d48ce", "restore.files.sh"],
+  ["470a1e1e6bc92e0e", "restore.redis.sh"],
+  ["470a1e1e6bc92e0e", "restore.redis-rdb.sh"],
+  ["a3302647662c7599", "restore.postgresql.sh"],
+  ["001a96e0f682a4e4", "restore.mariadb.sh"],
+  ["4d0e03d8da01afb1", "restore.freeze.sh"],
+  ["73ce113c1a470462", "restore-archive.files.sh"],
+  ["87b342aa4ea7e1f4", "restore-archive.redis.sh"],
+  ["87b342aa4ea7e1f4", "restore-archive.redis-rdb.sh"],
+  ["5b07e613838e54d5", "restore-archive.postgresql.sh"],
+  ["e81945caf3d52fbd", "restore-archive.mariadb.sh"],
+  ["04e8370186e70d8a", "restore-archive.freeze.sh"],
+  ["b822b5571f744078", "mount.files.sh"],
+  ["ea8461b35c05c67f", "mount.redis.sh"],
+  ["ea8461b35c05c67f", "mount.redis-rdb.sh"],
+  ["640e8ae82d6fbc5d", "mount.postgresql.sh"],
+  ["f89b632b021dbb52", "mount.mariadb.sh"],
+  ["cb7909b5c0b0263e", "mount.freeze.sh"],
+  ["2fd667412e004473", "btrfs-copy.sh"],
 ]);
 
 export const programHash = (text: string): string =>

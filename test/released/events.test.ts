@@ -7,6 +7,7 @@ import { failureOfMove, whyBack, whyTakenBack } from "../../src/core/cluster/pla
 import { restoreState } from "../../src/core/cluster/restore.ts";
 import { emptyState, loadState, saveState } from "../../src/core/cluster/state.ts";
 import { hooksOf } from "../../src/core/feature.ts";
+import { formats } from "../../src/core/format.ts";
 import { defaultLease } from "../../src/core/lease/bound.ts";
 import { eventLog } from "./event-log.ts";
 import { type Release, release050, releasesWith } from "./release.ts";
@@ -23,7 +24,7 @@ function replay(format: number) {
 const recorded = (release: Release, format: number) =>
   release.text(`events-format-${format}.jsonl`).trim().split("\n");
 
-for (const format of [7, 10, 11])
+for (const format of [7, 10, 11, 12])
   for (const release of releasesWith(`events-format-${format}.jsonl`))
     test(`under format ${format}, the log stores the same events as ${release.version}`, () => {
       assert.equal(
@@ -34,7 +35,10 @@ for (const format of [7, 10, 11])
 
 test("the log causes every kind of event", () => {
   const wording = Object.assign({}, coreWording, ...hooksOf("state").map((hooks) => hooks.wording));
-  assert.equal([...new Set(replay(12).events.map(({ kind }) => kind))].sort(), Object.keys(wording).sort());
+  assert.equal(
+    [...new Set(replay(formats.max).events.map(({ kind }) => kind))].sort(),
+    Object.keys(wording).sort(),
+  );
 });
 
 test("format 11 stores no sentence and no secret in a new event, and keeps the earlier ones", () => {

@@ -117,7 +117,14 @@ async function expectWhole({ commit, listed, text, state }: Release, member: Mem
   const saved = state();
   // After the snapshot these members handed over leadership as they stopped, which granted a longer lease.
   if (commit === "1601904") for (const machine of saved.machines) machine.granted = { termMs: 10_000 };
-  assert.equal(lacking(saved, JSON.parse(replica.snapshot())), []);
+  // These logs continue on an overloaded host, where machines became suspect and a backup late.
+  const isChangedLater = (difference: string) =>
+    commit === "ece27a8" &&
+    /^\/(machines\/\d\/(status|suspected|granted)|backups\/5\/1\/isLate)/.test(difference);
+  assert.equal(
+    lacking(saved, JSON.parse(replica.snapshot())).filter((one) => !isChangedLater(one)),
+    [],
+  );
 }
 
 /** Compares the listings that only a leader gives. It reaches no machine, so datasets have only the directories on record. */

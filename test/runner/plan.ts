@@ -153,6 +153,7 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
       inTurn(program("test/runner/setup.ts")),
       ...fileStages(filesOf.all),
       inTurn(
+        { ...onMachines("test/e2e/cluster/upgrade-compose.test.ts 0.6.0"), kind: "tests" },
         onMachines("test/tools/demo/demo.ts --leader"),
         onMachines("test/tools/story/main.ts all"),
         onMachines("test/tools/story/main.ts 000 --uml"),

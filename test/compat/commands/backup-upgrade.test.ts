@@ -2,7 +2,7 @@ import * as assert from "uvu/assert";
 import { parseUnitWith } from "../../../src/core/unit/unit.ts";
 import { dataLossOf, declaredPaths } from "../../../src/features/datasets/decisions/data-loss.ts";
 import { workspaceSuite } from "../../cli/workspace.ts";
-import { latest } from "../../released/release.ts";
+import { release060 } from "../../released/release.ts";
 
 const test = workspaceSuite("backup upgrade");
 const section = (directories: readonly string[]): string =>
@@ -18,7 +18,7 @@ async function store(
   const secret = { kind: "file", name: "restic.env", text: "RESTIC_PASSWORD=p" } as const;
   const adapt = (text: string): string =>
     text.replaceAll("/var/lib/nest/db", [...own, ...dropIn].at(-1)).replace(/\bnest\b/g, stem);
-  const derived = latest
+  const derived = release060
     .state()
     .units.filter(({ name }) => name.includes("@nest."))
     .map(({ name, text, files }) => parseUnitWith(adapt(name), adapt(text), files ?? []));

@@ -1,18 +1,22 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { skipFileIf } from "../../needs.ts";
+import { release060 } from "../../released/release.ts";
 import { areAllReady } from "../../tools/rig/cluster.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import { openFormerRelease } from "../fixtures/former-release.ts";
 import { addBtrfsDisks, hasBtrfs } from "../fixtures/local-disks.ts";
 import { startOf } from "../fixtures/scene.ts";
 
-// One suite for both methods of a standby. It begins with the units of the latest release, and judges by the files after a failover.
+// One suite for both methods of a standby. It begins with the units of release 0.6.0, and judges by the files after a failover.
 
 skipFileIf(hasBtrfs() ? undefined : "the kernel has no btrfs");
-const { rig, old, current, write, clusterFile, cluster } = await openFormerRelease(import.meta.url, [
-  "btrfs-progs",
-]);
+const { rig, old, current, write, clusterFile, cluster } = await openFormerRelease(
+  import.meta.url,
+  ["btrfs-progs"],
+  undefined,
+  release060,
+);
 await addBtrfsDisks(rig, "300M");
 
 const methods = [
@@ -92,7 +96,7 @@ async function expectFailover(also, expected) {
   await save();
 }
 
-test("the upgrade rebuilds replicas that were damaged under the latest release, and restarts nothing", async () => {
+test("the upgrade rebuilds replicas that were damaged under release 0.6.0, and restarts nothing", async () => {
   await old("bootstrap", clusterFile, "--yes");
   await old("start", ...definitions("old"));
   await save();

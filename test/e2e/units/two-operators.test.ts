@@ -4,6 +4,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { skipFileIf } from "../../needs.ts";
+import { release060 } from "../../released/release.ts";
 import { flotillactl } from "../../tools/rig/cluster.ts";
 import { ownConfig } from "../../tools/rig/own-config.ts";
 import { openPodmanRig, useOwnPodmanStorage } from "../../tools/rig/podman.ts";
@@ -14,8 +15,11 @@ import { openFormerRelease } from "../fixtures/former-release.ts";
 // Migrations and services write to a shared log. A migration lasts until the test lets it finish.
 
 skipFileIf(rigAvailable());
-const { rig, cluster, old, current, clusterFile } = await openFormerRelease(import.meta.url, [], () =>
-  openPodmanRig({ name: "test-operators", machines: 3, packages: ["busybox-static"] }),
+const { rig, cluster, old, current, clusterFile } = await openFormerRelease(
+  import.meta.url,
+  [],
+  () => openPodmanRig({ name: "test-operators", machines: 3, packages: ["busybox-static"] }),
+  release060,
 );
 useOwnPodmanStorage(rig);
 await current("bootstrap", clusterFile, "--yes");
@@ -117,7 +121,7 @@ for (const kind of ["plain", "template", "compose"])
     );
   });
 
-test("an admission outlasts its leader but not a suspended client, and the previous client still works", async () => {
+test("an admission outlasts its leader but not a suspended client, and a client of 0.6.0 still works", async () => {
   const { log, finish, apply, checkout } = await deploy("lost");
   const second = apply(2);
   await second.migrates();

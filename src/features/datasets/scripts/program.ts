@@ -50,7 +50,7 @@ type Release = Readonly<Record<string, string>>;
 /** The first releases had no such scripts. A script that a later release lacks was added after that release. */
 const scriptOf = (name: string, release: Release): string =>
   "src/backup/common.sh" in release
-    ? (release[`src/backup/${name}.sh`] ?? "")
+    ? (release[name === "durable" ? "src/util/durable.sh" : `src/backup/${name}.sh`] ?? "")
     : shellScript(name === "durable" ? "util/durable.sh" : `features/datasets/scripts/${name}.sh`);
 
 /** The scripts that define the functions of a program. */
