@@ -56,6 +56,8 @@ export const introducedIn = {
   "earlier-failures": 12,
   "slow-starts": 12,
   "sync-volumes": 12,
+  incidents: 13,
+  "lost-writes": 13,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */
