@@ -4,7 +4,7 @@ case $me in a) peer=b ;; *) peer=a ;; esac
 for ROOT in /sys/fs/cgroup/unified /sys/fs/cgroup; do [ -e $ROOT/cgroup.controllers ] && break; done
 SLICE=$ROOT/$SLICE_NAME PEER=$ROOT/flotilla-guard@$peer$class.service
 exec {script}<"$0" 2>/dev/null              # what is missing is missing: a message at every tick helps nobody
-dl=0 over=0 end=0 asked=0 looked=0 beaten=0 known= listed= mounts=() there=() copies= release=
+dl=0 over=0 end=0 asked=0 looked=0 spared=0 respite=200 starter= starter_ends=0 known= listed= mounts=() there=() copies= release=
 
 load() {                                   # missing, torn, garbage or absurd: what was known before stays in force
   local d= more= f m c= e= s=
@@ -146,7 +146,7 @@ stopping() {                               # a stop of the target, of either gua
 
 ask_stop() {                               # noted before it is sent, and until PID 1 has taken it
   : >$D/stopping.$me.$now
-  { timeout 5 systemctl stop --no-block $T; rm -f $D/stopping.$me.$now; } &
+  { timeout 30 systemctl stop --no-block $T; rm -f $D/stopping.$me.$now; } &
 }
 
 exclusive_left() { busy || outside || set_up || [ -s $D/copies.$me ] || [ -s $D/unmounting.$me ] || mounts_left || logged_in || escaped; }
@@ -165,13 +165,21 @@ nap() {                                    # to the next tick, or to the first o
   echo $now >$D/beat.$me
   read -r p <$D/beat.$peer
   [[ $p =~ ^[0-9]{1,15}$ ]] || return
-  ((10#$p + 100 > now || now - last > 60 || now < beaten + 100)) || { beaten=$now; echo 1 >$PEER/cgroup.kill; }
+  if ((10#$p + 100 > now)); then spared=0 respite=200
+  elif ((now - last <= 60 && now >= spared)); then # on a slow machine, a fixed respite would kill it at every start
+    spared=$((now + respite)) respite=$((respite < 6400 ? 2 * respite : respite))
+    echo 1 >$PEER/cgroup.kill
+  fi
 }
 
 grant() {
   ((over == 0)) || finish                  # the other guard finished the fence
   [ -s $D/valid ] || { echo 0 >$SLICE/cgroup.freeze; echo 1 >$D/valid; } # a guard may have died that had frozen it
-  [ -s $D/held ] || ((now < asked)) || { asked=$((now + 100)); timeout 5 systemctl start --no-block $T & }
+  [ -s $D/held ] && { starter_ends=0; return; }
+  ((now < starter_ends)) && kill -0 $starter && asked=$((now + 100)) # one request at a time, or they starve a slow PID 1
+  ((now < asked)) && return
+  timeout 30 systemctl start --no-block $T &
+  starter=$! starter_ends=$((now + 3000)) asked=$((now + 100))
 }
 
 finish() {
@@ -267,6 +275,7 @@ fence() {                                  # one step; the fence is under way wh
     [ -e "$1" ] || finish
     return
   fi
+  ((asked)) && stopping && asked=$((now + 100)) # a pending stop prolongs the fence, so overlapping ones would never let it end
   ((now < asked)) || { asked=$((now + 100)); ask_stop; }
   clock                                    # what came before may have taken long
   ((now >= over)) && [ ! -s $D/valid ] || return

@@ -111,4 +111,34 @@ test("the guards of a delay class derive the names that the leader uses", () => 
   }
 });
 
+/** Runs `step` at every tick for 20 s of the guard's time, while PID 1 answers nothing. Returns the lines of the log. */
+function whileSlow(step: string): string[] {
+  const script = `D=$(mktemp -d); trap 'rm -r $D' EXIT
+me=a peer=b T=lease SLICE=$D PEER=$D TICK=20 quiet=0
+${/^dl=0 .*$/m.exec(guardScript(defaultLease))?.[0]}
+${["grant", "fence", "stopping", "ask_stop", "nap"].map(functionOf).join("\n")}
+clock() { :; }
+left() { stopping || [ -s $D/held ]; }
+timeout() { echo $3; until [ -e $D/answer ]; do sleep 0.05; done; }
+for ((now = 1000; now < 3000; now += 20)); do ${step}; done
+: >$D/answer; wait`;
+  return execFileSync("bash", ["-c", script], { encoding: "utf8", input: "" }).trim().split("\n");
+}
+
+test("a guard sends a slow PID 1 one request at a time", () => {
+  assert.equal(whileSlow("grant"), ["start"]);
+  assert.equal(whileSlow("over=9000; echo 1 >$D/held; fence"), ["stop"]);
+});
+
+test("the pending stop of the other guard neither replaces a guard's first stop nor causes more", () => {
+  assert.equal(whileSlow("over=9000; : >$D/answer >$D/stopping.b.1; fence; wait"), ["stop"]);
+});
+
+test("a guard that was killed gets more and more time to start, until its next heartbeat", () => {
+  const kills = (beat: string) =>
+    whileSlow(`echo $((${beat})) >$D/beat.b; : >$D/cgroup.kill; nap; [ -s $D/cgroup.kill ] && echo $now`);
+  assert.equal(kills("900"), ["1000", "1200", "1600", "2400"]);
+  assert.equal(kills("now < 2600 ? 900 : 2600").slice(4), ["2700", "2900"]);
+});
+
 test.run();

@@ -85,6 +85,8 @@ export interface Guarded {
   readonly isLastResortLate: boolean;
   /** An earlier order to stop the target that PID 1 has not taken yet. */
   isStopping(): boolean;
+  /** The same for its start. */
+  isStarting(): boolean;
   startTarget(): void;
   stopTarget(): void;
   closeGates(): void;
@@ -112,7 +114,9 @@ export function startGuard(guarded: Guarded): void {
   const grant = () => {
     over = 0;
     run.isValid = true;
-    if (guarded.isHeld() || now < asked) return;
+    if (guarded.isHeld()) return;
+    if (guarded.isStarting()) asked = now + 100;
+    if (now < asked) return;
     asked = now + 100;
     guarded.startTarget();
   };
@@ -163,6 +167,7 @@ export function startGuard(guarded: Guarded): void {
       if (!hadGates) over = 0;
       return;
     }
+    if (asked > 0 && guarded.isStopping()) asked = now + 100;
     if (now >= asked) {
       asked = now + 100;
       guarded.stopTarget();

@@ -161,17 +161,18 @@ export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world
     if (guards.has(units[which]!)) return;
     const life = createLife(boot.life.clock);
     guards.set(units[which]!, life);
-    let pending = 0;
-    const ask = (order: () => void) => {
-      pending++;
+    const pending = { start: 0, stop: 0 };
+    const ask = (verb: "start" | "stop") => {
+      pending[verb]++;
       let isDone = false;
       const settle = () => {
-        if (!isDone) pending--;
+        if (!isDone) pending[verb]--;
         isDone = true;
       };
-      boot.life.clock.after(5_000, settle); // `timeout 5 systemctl`
+      boot.life.clock.after(30_000, settle); // `timeout 30 systemctl`
       boot.pid1.clock.after(1 + random() * 5, () => {
-        if (!isDone) order();
+        // A start that has timed out may still arrive.
+        if (!isDone || verb === "start") systemd[verb](leaseTarget, () => {});
         settle();
       });
     };
@@ -200,11 +201,10 @@ export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world
       isLastResortLate: mutant === "last-resort-late",
       isHeld: () => isLeaseUp(systemd, delayS),
       isMounted: (path) => copies().some(({ mount }) => mount?.where === path),
-      isStopping: () => pending > 0,
-      startTarget: () => {
-        boot.pid1.clock.after(1 + random() * 5, () => systemd.start(leaseTarget, () => {}));
-      },
-      stopTarget: () => ask(() => systemd.stop(leaseTarget, () => {})),
+      isStopping: () => pending.stop > 0,
+      isStarting: () => pending.start > 0,
+      startTarget: () => ask("start"),
+      stopTarget: () => ask("stop"),
       closeGates: () => mutant === "fence-keeps-gates" || run.gates.clear(),
       killSlice: () => {
         if (mutant === "guard-kills-not") return;
