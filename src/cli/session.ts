@@ -45,6 +45,7 @@ export async function openSession(command: Command): Promise<Session> {
     dial,
     onStale: options.stale ? onStale : undefined,
     limitMs: options.requestTimeout && options.requestTimeout * 1000,
+    resumeForMs: (options.requestTimeout || 60) * 1000,
   };
   return {
     client: createClient(connection),

@@ -9,7 +9,7 @@ import { type Endpoint, formatEndpoint } from "./endpoint.ts";
 /**
  * Explains a failed connection to a person.
  * Codes: `interrupted`, `endpoint-lost` (the request may have arrived), `endpoint-permission`, `endpoint-untrusted`,
- * `endpoint-unreachable` (it did not arrive).
+ * `endpoint-unreachable` (it did not arrive, or was not answered in time).
  */
 function unreachable(
   cause: Error & { code?: string; reason?: string },
@@ -34,7 +34,15 @@ function unreachable(
           : "set --ca-file to the cluster's CA, and --cert-file and --key-file to a client certificate signed by it",
       },
     );
-  if (isConnected && code !== "ETIMEDOUT")
+  if (isConnected && code === "ETIMEDOUT")
+    return new FlotillaError(
+      "endpoint-unreachable",
+      `${place} accepted the connection, but sent ${cause.message}`,
+      {
+        hint: "the member or a machine may be overloaded, and a change may still take effect; check flotillactl cluster status, or raise --request-timeout",
+      },
+    );
+  if (isConnected)
     return new FlotillaError("endpoint-lost", `lost the connection to ${place}`, {
       hint: "run systemctl status flotillad on that member",
       cause,
@@ -172,7 +180,9 @@ export interface ClientOptions {
    */
   readonly limitMs?: number | undefined;
   /** How long a request is sent again after a lost connection or without a leader, in milliseconds; otherwise 6 s. */
-  readonly retryForMs?: number;
+  readonly retryForMs?: number | undefined;
+  /** Replaces `retryForMs` once a leader has answered, because a command that gives up then leaves its work half done. */
+  readonly resumeForMs?: number | undefined;
   /** A bearer token that is sent with every request. */
   readonly token?: string | undefined;
   /** Further headers of every request. */
@@ -212,22 +222,22 @@ const defaultRetryForMs = 6_000;
 const firstRetryDelayMs = 50;
 const maxRetryDelayMs = 1000;
 const connectTimeoutMs = 5000;
+const slowConnectTimeoutMs = 10_000;
 /** Time limit to connect if another member can be asked instead. */
 const failoverTimeoutMs = 2500;
 /** Long enough for a probe or a status, which use an SSH connection that may be slow. */
 const answerTimeoutMs = 30_000;
+const slowChangeMs = 150_000;
 /** A member answers a probe by itself, without the leader. */
+const probePath = "/v1/version";
 const probeTimeoutMs = 4000;
 const maxAnswerChars = 64 * 1024 * 1024;
 
-/** Sends requests to the first endpoint that answers. `send` repeats a request after a transient error; `stream` sends it once. */
-export function createSender(options: ClientOptions) {
-  const endpoints = [options.endpoint, ...(options.others ?? [])] as const;
-  const limitMs = options.limitMs ?? (endpoints.length > 1 ? failoverTimeoutMs : connectTimeoutMs);
+/** Sends single requests, with their timeouts. */
+function createRequester(options: ClientOptions) {
+  let limitMs = options.limitMs ?? (options.others?.length ? failoverTimeoutMs : connectTimeoutMs);
   const answerMs = options.limitMs ?? answerTimeoutMs;
-  const retryForMs = options.retryForMs ?? Math.min(defaultRetryForMs, options.limitMs ?? defaultRetryForMs);
   const trace = options.trace ?? (() => {});
-  const failover = createFailover(endpoints, options.clock, probe);
   let wasReached = false;
 
   async function attempt(
@@ -252,6 +262,11 @@ export function createSender(options: ClientOptions) {
           wasReached = true;
           clearTimeout(connecting);
         };
+        // The kernel accepts connections for a member that is too busy for the handshake.
+        if (socket.connecting)
+          socket.once("connect", () => {
+            wasReached = true;
+          });
         // A tunnel's stream exists before the far host has connected, so only the handshake shows that the member is there.
         if (socket.connecting || (options.dial && endpoint.kind === "https"))
           socket.once(endpoint.kind === "https" ? "secureConnect" : "connect", connected);
@@ -267,27 +282,83 @@ export function createSender(options: ClientOptions) {
         collect(response, call, resolve, reject, fail);
       });
       if (call.onChunk === undefined)
-        request.setTimeout(answerMs + (call.heldMs ?? 0), () => request.destroy(answerTimeout(answerMs)));
+        request.setTimeout(answerMs + (call.heldMs ?? 0), () => void endOverdue(request, endpoint, call));
       request.end(
         call.body === undefined || Buffer.isBuffer(call.body) ? call.body : JSON.stringify(call.body),
       );
     });
   }
 
+  /** A change gets more time while its member is alive, because a repetition would add to the work that delays it. */
+  async function endOverdue(request: http.ClientRequest, endpoint: Endpoint, call: Call): Promise<void> {
+    const closed = new AbortController();
+    request.once("close", () => closed.abort());
+    const mayWait = call.method !== "GET" && options.limitMs === undefined;
+    const extraMs = mayWait && (await probe(endpoint, closed.signal)) === "up" ? slowChangeMs : 0;
+    if (closed.signal.aborted) return;
+    request.once(
+      "close",
+      options.clock.after(extraMs, () => request.destroy(answerTimeout(answerMs + extraMs))),
+    );
+  }
+
+  async function probe(endpoint: Endpoint, signal: AbortSignal): Promise<Liveness> {
+    // A unix socket closes when its member exits, and through a tunnel each probe would start a process there.
+    if (endpoint.kind === "unix") return "up";
+    const over = new AbortController();
+    const abort = (): void => over.abort();
+    const cancel = options.clock.after(options.limitMs ?? probeTimeoutMs, abort);
+    signal.addEventListener("abort", abort);
+    try {
+      const answer = await attempt(endpoint, { method: "GET", path: probePath }, undefined, over.signal);
+      return JSON.parse(answer).leader === undefined ? "leaderless" : "up";
+    } catch (error) {
+      // A refusal, for example by the rate limit, also comes from a running member.
+      return isPassing(error, true) ? "down" : "up";
+    } finally {
+      cancel();
+      signal.removeEventListener("abort", abort);
+    }
+  }
+
+  const allowSlowConnections = (): void => {
+    limitMs = options.limitMs ?? slowConnectTimeoutMs;
+  };
+  return { attempt, probe, allowSlowConnections, wasReached: () => wasReached };
+}
+
+/** Sends requests to the first endpoint that answers. `send` repeats a request after a transient error; `stream` sends it once. */
+export function createSender(options: ClientOptions) {
+  const endpoints = [options.endpoint, ...(options.others ?? [])] as const;
+  const { attempt, probe, allowSlowConnections, wasReached } = createRequester(options);
+  const failover = createFailover(endpoints, options.clock, probe);
+  let retryForMs = options.retryForMs ?? Math.min(defaultRetryForMs, options.limitMs ?? defaultRetryForMs);
+
   async function send(call: Call): Promise<string> {
     const key = call.method === "GET" ? undefined : (call.key ?? crypto.randomUUID());
-    const giveUpAtMs = options.clock.now() + retryForMs;
+    let failingSinceMs: number | undefined;
     let delayMs = firstRetryDelayMs;
     let answered: unknown;
     for (let left = endpoints.length - 1; ; left--) {
       const endpoint = failover.current();
+      const beganMs = options.clock.now();
       try {
-        return await attempt(endpoint, call, key);
+        const answer = await attempt(endpoint, call, key);
+        if (call.path !== probePath) retryForMs = options.resumeForMs ?? retryForMs;
+        return answer;
       } catch (error) {
-        const isLate = options.clock.now() + delayMs > giveUpAtMs;
+        const nowMs = options.clock.now();
+        const isSilent = error instanceof FlotillaError && error.code === "endpoint-unreachable";
+        // The time for which a leader has held the request is not part of the outage.
+        const wasHeld = call.method === "GET" && call.heldMs && nowMs - beganMs > defaultRetryForMs;
+        if (wasHeld && !isSilent) failingSinceMs = nowMs;
+        failingSinceMs ??= isSilent ? beganMs : nowMs;
+        const isLate = nowMs + delayMs > failingSinceMs + retryForMs;
+        // No member has answered in time, so they may be slow rather than down.
+        if (isSilent && left <= 0 && !answered) allowSlowConnections();
         // An answer, such as that there is no leader, says more than an endpoint that cannot be reached.
-        if (!(error instanceof FlotillaError && error.code === "endpoint-unreachable")) answered = error;
-        if (!isPassing(error, wasReached || left > 0) || (isLate && left <= 0)) throw answered ?? error;
+        if (!isSilent) answered = error;
+        if (!isPassing(error, wasReached() || left > 0) || (isLate && left <= 0)) throw answered ?? error;
         failover.leave(endpoint);
       }
       await sleep(options.clock, delayMs);
@@ -310,24 +381,6 @@ export function createSender(options: ClientOptions) {
     }
   }
 
-  async function probe(endpoint: Endpoint, signal: AbortSignal): Promise<Liveness> {
-    // A unix socket closes when its member exits, and through a tunnel each probe would start a process there.
-    if (endpoint.kind === "unix") return "up";
-    const over = new AbortController();
-    const abort = (): void => over.abort();
-    const cancel = options.clock.after(options.limitMs ?? probeTimeoutMs, abort);
-    signal.addEventListener("abort", abort);
-    try {
-      const answer = await attempt(endpoint, { method: "GET", path: "/v1/version" }, undefined, over.signal);
-      return JSON.parse(answer).leader === undefined ? "leaderless" : "up";
-    } catch (error) {
-      // A refusal, for example by the rate limit, also comes from a running member.
-      return isPassing(error, true) ? "down" : "up";
-    } finally {
-      cancel();
-      signal.removeEventListener("abort", abort);
-    }
-  }
   return { send, stream, failover };
 }
 

@@ -54,7 +54,8 @@ export async function whileAdmitted<T>(
     );
     if (hasWaited === undefined) return await work(withoutAdmission(session));
     keepAlive(session, id, over);
-    const connection = { ...session.connection, signal, headers: { "flotilla-apply": id } };
+    const retryForMs = session.connection.resumeForMs;
+    const connection = { ...session.connection, signal, retryForMs, headers: { "flotilla-apply": id } };
     const client = waitingForJobs(session, createClient(connection), request.timeoutMs);
     const awaitMigrations = (): Promise<boolean> =>
       waitWhile(session, request.timeoutMs, async () => {
@@ -74,7 +75,13 @@ export async function whileAdmitted<T>(
 }
 
 const impatientClient = ({ connection }: Session, signal: AbortSignal): Client =>
-  createClient({ ...connection, signal, limitMs: RENEWAL_MS });
+  createClient({
+    ...connection,
+    signal,
+    limitMs: RENEWAL_MS,
+    retryForMs: RENEWAL_MS,
+    resumeForMs: RENEWAL_MS,
+  });
 
 function awaitTurn(
   session: Session,
@@ -93,11 +100,19 @@ function awaitTurn(
 /** Renews the admission until `over` is aborted, and aborts it if the apply is superseded. */
 function keepAlive(session: Session, id: string, over: AbortController): void {
   const client = impatientClient(session, over.signal);
+  let isPending = false;
   const timer = setInterval(() => {
-    client.call("POST /v1/applies/:id/renew", { path: { id } }).catch((error) => {
-      if (hasCode(error, "apply-superseded")) over.abort(error);
-      else debug(`cannot renew the apply: ${describeError(error)}`);
-    });
+    if (isPending) return;
+    isPending = true;
+    client
+      .call("POST /v1/applies/:id/renew", { path: { id } })
+      .catch((error) => {
+        if (hasCode(error, "apply-superseded")) over.abort(error);
+        else debug(`cannot renew the apply: ${describeError(error)}`);
+      })
+      .finally(() => {
+        isPending = false;
+      });
   }, RENEWAL_MS).unref();
   over.signal.addEventListener("abort", () => clearInterval(timer));
 }
