@@ -63,6 +63,14 @@ export function preferMachine(pid: number): void {
   if (existsSync(file)) writeFileSync(file, String(most));
 }
 
+/** Limits the whole machine to this share of a core, until its next boot. `undefined` lifts the limit. */
+export function limitCpu(machine: string, cores: number | undefined): void {
+  // The kernel's default period is 100 ms.
+  const quotaUs = cores && Math.round(cores * 100_000);
+  if (isUnified) writeFileSync(`${ROOT}/${machine}/cpu.max`, String(quotaUs ?? "max"));
+  else writeFileSync(`${ROOT}/cpu/${machine}/cpu.cfs_quota_us`, String(quotaUs ?? -1));
+}
+
 /** The processor time that the machine of this process has used, in milliseconds. */
 export function cpuMsOfMachine(pid: number | undefined): number {
   const [, machine] = /^0::\/([^/\n]+)/m.exec(readFileSync(`/proc/${pid}/cgroup`, "utf8")) ?? [];

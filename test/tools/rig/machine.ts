@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
-import { haltCgroup, limitMemory, setFrozen } from "./cgroup.ts";
+import { haltCgroup, limitCpu, limitMemory, setFrozen } from "./cgroup.ts";
 import type { Identity } from "./disk.ts";
 import { attachPort, bridgeOf, farBridgeOf, setCable, setWays } from "./network.ts";
 import { consoleTail, cutPower, powerOn, supervisorPid, sweep } from "./power.ts";
@@ -77,6 +77,8 @@ export interface Machine extends Identity {
   /** The same, without waiting for processes that are blocked in the kernel. */
   halt(): void;
   thaw(): void;
+  /** Limits it to this share of a core, until its next boot. `undefined` lifts the limit. */
+  limitCpu(cores: number | undefined): void;
   /** From here on a unit gets no more than so many bytes of memory besides what it has, until it is started again. */
   limitMemory(unit: string, bytes: number): void;
   /**
@@ -89,8 +91,8 @@ export interface Machine extends Identity {
 const BOOT_LIMIT_MS = { host: 60_000, own: 400_000, debian: 400_000 } as const;
 const SHUTDOWN_LIMIT_MS = 90_000;
 
-/** Whether an SSH server shows its banner at `address` within a second. */
-function hasBanner(address: string): Promise<boolean> {
+/** Whether an SSH server shows its banner at `address` in time. An accepted probe is not abandoned, because each one costs a slow sshd a process. */
+function hasBanner(address: string, limitMs: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host: address, port: 22 });
     const finish = (isUp: boolean) => {
@@ -98,6 +100,8 @@ function hasBanner(address: string): Promise<boolean> {
       resolve(isUp);
     };
     socket.setTimeout(1_000, () => finish(false));
+    // Keepalives end the wait if the machine reboots meanwhile.
+    socket.once("connect", () => socket.setTimeout(limitMs).setKeepAlive(true, 1_000));
     socket.once("data", (data) => finish(data.toString("latin1").startsWith("SSH-")));
     socket.once("error", () => finish(false));
     socket.once("end", () => finish(false));
@@ -147,7 +151,7 @@ export function machineIn(
     waitUp: async (limitMs = BOOT_LIMIT_MS[kernel]) => {
       const answers = async () => {
         if (!machine.isRunning()) throw new Error(`${name} went off:\n${consoleTail(directory)}`);
-        if (!hasProfile) return await hasBanner(address);
+        if (!hasProfile) return await hasBanner(address, limitMs);
         return machine.bootId() !== undefined && (await isListening(chassis, address));
       };
       await waitUntil(limitMs, `${name}: sshd at ${address} answers`, answers);
@@ -190,6 +194,7 @@ export function machineIn(
     freeze: () => setFrozen(fullName, true),
     halt: () => haltCgroup(fullName),
     thaw: () => setFrozen(fullName, false),
+    limitCpu: (cores) => limitCpu(fullName, cores),
     limitMemory: (unit, bytes) => limitMemory(fullName, unit, bytes),
     exec: (...argv) => chassis.exec(argv),
   };
