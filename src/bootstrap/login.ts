@@ -8,7 +8,7 @@ import ssh2, { Client } from "ssh2";
 import { probeMachine } from "../core/machine/probes/probe.ts";
 import { tailOf } from "../core/machine/ssh/channel.ts";
 import { type HostKey, parseHostKey } from "../core/machine/ssh/host-key.ts";
-import { createLifetime } from "../core/machine/ssh/lifetime.ts";
+import { createLifetime, scaleTimeout } from "../core/machine/ssh/lifetime.ts";
 import {
   type Connection,
   type ConnectOptions,
@@ -335,17 +335,24 @@ async function clusterHostKey(run: Run, { address, port }: ListedMachine): Promi
 
 /** Tries the operator's certificates, and then the keys one after another. Without a host key in `target`, any key is accepted. */
 async function logIn(run: Run, target: Target): Promise<Omit<Login, "machine">> {
-  const { identities, certificates, jump, clock, signal } = run;
+  const { identities, certificates, jump, clock, signal, patienceMs } = run;
   const optionsFor = async (identity: Identity): Promise<ConnectOptions> => {
     const stream = await jump?.dial({ kind: "http", host: target.address, port: target.port });
-    return { target, identity, stream, clock, signal };
+    return { target, identity, stream, clock, signal, patienceMs };
   };
   let refusal: unknown;
   if (certificates) {
     const hostKey = target.hostKey ?? (await probeMachine(await optionsFor(identities[0]))).hostKey;
-    const how = { certificates, proxyCommand: jump?.proxyCommand, clock, signal, silenceMs: silenceLimitMs };
+    const how = {
+      certificates,
+      proxyCommand: jump?.proxyCommand,
+      clock,
+      signal,
+      silenceMs: scaleTimeout(silenceLimitMs, run),
+    };
     try {
-      return { hostKey, connection: await logInByCertificate({ ...how, target: { ...target, hostKey } }) };
+      const connection = await logInByCertificate({ ...how, target: { ...target, hostKey } });
+      return { hostKey, connection: { ...connection, patienceMs } };
     } catch (error) {
       refusal = error;
     }
@@ -381,7 +388,7 @@ function withHint({ file }: Run, error: FlotillaError, { address, port }: Target
   const hints: Readonly<Record<string, string>> = {
     "host-key-changed": `if the machine was reinstalled, set host_key in cluster.toml to the key that \`ssh-keyscan -p ${port} ${address}\` prints; otherwise another host may be impersonating it`,
     "machine-unreachable": unreachable,
-    "machine-silent": unreachable,
+    "machine-silent": `${unreachable}; if the machine is slow, raise --ssh-timeout`,
   };
   const hint = hints[code];
   return hint === undefined ? error : new FlotillaError(code, message, { at, hint });

@@ -1,5 +1,6 @@
 import type { Dial } from "../api/client/sender.ts";
 import type { Backup } from "../core/cluster/snapshot-file.ts";
+import { scaleTimeout } from "../core/machine/ssh/lifetime.ts";
 import type { Identity } from "../core/machine/ssh/ssh.ts";
 import { type Clock, sleep } from "../util/clock.ts";
 import { limitConcurrency } from "../util/concurrency.ts";
@@ -87,6 +88,8 @@ export interface Run {
   readonly jump: Jump | undefined;
   readonly report: Report;
   readonly clock: Clock;
+  /** The longer of --ssh-timeout and the TTL in the cluster file. All timeouts grow with it. */
+  readonly patienceMs: number;
   /** Aborted by Ctrl-C. */
   readonly signal: AbortSignal;
   readonly isDry: boolean;
@@ -141,11 +144,11 @@ const pollMs = 250;
 
 /** Calls `ask` until it returns an answer. An error counts as "not yet". Rejects with "timed-out", with the last error as the cause. */
 export async function waitFor<Answer>(
-  run: Pick<Run, "clock" | "signal">,
+  run: Pick<Run, "clock" | "signal" | "patienceMs">,
   limit: { readonly ms: number; readonly message: string; readonly hint: string },
   ask: () => Promise<Answer | undefined>,
 ): Promise<Answer> {
-  const giveUpAtMs = run.clock.now() + limit.ms;
+  const giveUpAtMs = run.clock.now() + scaleTimeout(limit.ms, run);
   for (;;) {
     let cause: unknown;
     try {

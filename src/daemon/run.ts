@@ -59,7 +59,8 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
   const leading = () => leadership.leading();
   const metrics = createMetrics({ consensus, replica, leading });
   const hasLeader = () => consensus.status().leader !== undefined;
-  const logins = keepLogins({ identity, budget, log, hasLeader }, replica);
+  const ttlMs = (): number => replica.state.lease.ttlMs;
+  const logins = keepLogins({ identity, budget, log, hasLeader, ttlMs }, replica);
   const monitor = createMonitor(config, findMember, logins, {
     consensus,
     replica,
@@ -67,7 +68,7 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
     log,
     leading,
   });
-  const machineRequests = createMachineRequests(identity, budget);
+  const machineRequests = createMachineRequests(identity, budget, ttlMs);
   const leadership: Leadership = followLeadership(
     {
       meter: metrics,
@@ -75,7 +76,7 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
       reach,
       operate: runFenceProgram,
       backup: machineRequests.backup,
-      artifactStore: createArtifactStores(identity, systemClock, budget),
+      artifactStore: createArtifactStores(identity, systemClock, budget, ttlMs),
       consensus,
       replica,
       clock: systemClock,

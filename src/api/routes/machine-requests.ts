@@ -23,14 +23,24 @@ export interface MachineRequests extends ReturnType<typeof coreRequests> {}
 
 export type ConnectOptionsOf = (target: Target) => ConnectOptions;
 
-export function createMachineRequests(identity: Identity, budget?: Budget): MachineRequests {
-  const to: ConnectOptionsOf = (target) => ({ target, identity, clock: systemClock, budget });
+export function createMachineRequests(
+  identity: Identity,
+  budget?: Budget,
+  ttlMs?: () => number,
+): MachineRequests {
+  const to: ConnectOptionsOf = (target) => ({
+    target,
+    identity,
+    clock: systemClock,
+    budget,
+    patienceMs: ttlMs?.(),
+  });
   const added = hooksOf("routes").map((hooks) => hooks.machineRequests?.(to));
   return Object.assign(coreRequests(identity, to), ...added);
 }
 
 function coreRequests(identity: Identity, to: ConnectOptionsOf) {
-  const clock = systemClock;
+  const unpaced: ConnectOptionsOf = (target) => ({ ...to(target), budget: undefined });
   return {
     status: async (leader: Leader, unit: string): Promise<StatusAnswer["outputs"]> =>
       Promise.all(
@@ -66,13 +76,13 @@ function coreRequests(identity: Identity, to: ConnectOptionsOf) {
     findTraces: (machine: MachineRecord) => overSsh(to(machine), findClusterTraces),
     probe: async (request: ProbeRequest): Promise<ProbeAnswer> => {
       const target = { ...request, hostKey: undefined };
-      const probe = await probeMachine({ target, identity: withoutFormer(identity), clock });
+      const probe = await probeMachine({ ...unpaced(target), identity: withoutFormer(identity) });
       return { hostKey: probe.hostKey, fingerprint: probe.fingerprint, machineId: probe.machineId ?? null };
     },
     /** Examines a machine that is to be enrolled: its id, and whether it can fence exclusive units. */
     enrolment: async ({ metadata, clockPpm, name, ...target }: EnrolRequest): Promise<Enrolment> => {
       // Not paced, because this is how an operator repairs a machine whose logins fail.
-      const facts = await overSsh({ target, identity, clock }, checkMachine);
+      const facts = await overSsh(unpaced(target), checkMachine);
       if (!facts.isRoot)
         throw new FlotillaError("machine-not-root", `user ${target.user} cannot become root with sudo -n`, {
           at: describeTarget(target),

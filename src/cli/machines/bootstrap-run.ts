@@ -83,6 +83,9 @@ export async function withRun<Result>(
   return withMachines(file, openStateDirectory(statePath, file.name, options.dryRun ?? false), options, work);
 }
 
+/** Keeps scaled timeouts within the range of Node's timers. */
+const PATIENCE_MS_MAX = 86_400_000;
+
 /** Does `work` with the operator's keys, jump host and terminal. Unlocks `directory` afterwards. */
 export async function withMachines<Result>(
   file: ClusterFile,
@@ -126,6 +129,7 @@ export async function withMachines<Result>(
       isRecovering: options.recover ?? false,
       isRescuing: options.rescue ?? false,
       clock: systemClock,
+      patienceMs: Math.min(Math.max(global.sshTimeout * 1000, file.lease.ttlMs ?? 0), PATIENCE_MS_MAX),
       rotated: new Set(options.rotate),
       progress: showProgress,
       confirm: async (question) => {

@@ -64,7 +64,7 @@ const SILENCE_MS = 2_000;
 export async function connectMachine(options: MachineOptions): Promise<MachineLink> {
   const { target, clock, log, signal, patienceMs = 0 } = options;
   const startedAtMs = clock.now();
-  const login = options.login?.life.reason ? undefined : options.login;
+  const login = options.login && !options.login.life.reason ? { ...options.login, patienceMs } : undefined;
   const limitMs = Math.max(connectLimitMs, patienceMs);
   const connection = login ?? (await connectSsh({ ...options, limitMs }, pinnedHostKey(target)));
   const { at, life } = connection;

@@ -3,7 +3,7 @@ import { sessionScript } from "../lease/session.ts";
 import { malformedLine, refusal } from "./probes/inventory.ts";
 import { sessionEnded } from "./session.ts";
 import { type CommandChannel, loginFailure, openCommand, readLines, tailOf } from "./ssh/channel.ts";
-import { withDeadline } from "./ssh/lifetime.ts";
+import { scaleTimeout, withDeadline } from "./ssh/lifetime.ts";
 import { asRoot } from "./ssh/shell.ts";
 import type { Connection } from "./ssh/ssh.ts";
 
@@ -42,7 +42,7 @@ export async function prepareSession(connection: Connection): Promise<PreparedCo
   try {
     await withDeadline(life.during(prepared), {
       clock,
-      limitMs: LIMIT_MS,
+      limitMs: scaleTimeout(LIMIT_MS, connection),
       what: "starting the lease session",
       at,
     });

@@ -5,7 +5,7 @@ import type { ClockReading } from "../lease/bound.ts";
 import type { DelayClass } from "../lease/paths.ts";
 import { type Inventory, malformedLine, parseInventory, refusal } from "./probes/inventory.ts";
 import { readLines } from "./ssh/channel.ts";
-import { closedByUs, type Lifetime, withDeadline } from "./ssh/lifetime.ts";
+import { closedByUs, type Lifetime, type Patience, scaleTimeout, withDeadline } from "./ssh/lifetime.ts";
 
 type Renewal = "ok" | "far" | "boot";
 
@@ -37,7 +37,7 @@ export interface Session {
   noteOutside(unit: string, words: string, delayS?: DelayClass): Promise<void>;
   /** Records that the unit has set something up outside its processes, unless there is a record. */
   noteSetup(unit: string, delayS?: DelayClass): Promise<void>;
-  /** Whether everything recorded for the unit has ended. If so, the record is removed. After a SIGKILL, only login sessions can tell. */
+  /** Whether everything recorded for the unit has ended. If so, the record is removed. After a SIGKILL, only login sessions and named containers in the slice can tell. */
   isGone(unit: string, wasKilled?: boolean): Promise<boolean>;
   /** Destroys the whole connection at once. Everything pending rejects with the reason. */
   close(reason?: FlotillaError): void;
@@ -46,7 +46,7 @@ export interface Session {
 /** The part of a session that renews the lease. Renewals begin before the other channels are open. */
 export type Registration = Pick<Session, "inventory" | "reading" | "classes" | "renew" | "close">;
 
-interface SessionOptions {
+interface SessionOptions extends Patience {
   readonly at: string;
   readonly clock: Clock;
   readonly life: Lifetime;
@@ -113,7 +113,7 @@ export async function openSession(channel: Duplex, options: SessionOptions): Pro
   const registering = register(channel, options, answer);
   const { inventory, ...first } = await withDeadline(registering, {
     clock,
-    limitMs: registerLimitMs,
+    limitMs: scaleTimeout(registerLimitMs, options),
     what: "registering",
     at,
   });

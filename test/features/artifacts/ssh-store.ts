@@ -68,7 +68,7 @@ export async function sshStore(directory: string) {
   };
   return {
     ...{ directory, verbs, disconnect },
-    store: createArtifactStores(identity, clock, createBudget(clock), directory)(target),
+    store: createArtifactStores(identity, clock, createBudget(clock), () => 2_400, directory)(target),
     sessions: () => sessions,
     end: () => {
       disconnect();

@@ -63,6 +63,8 @@ export function holdAcknowledgement(state: ClusterState, machine: MachineRecord)
 const FIRST_CONTACT_PER_TTL = 5 / 6;
 /** How long a machine that has accepted a new leader may take to become ready, in milliseconds. */
 export const READY_MS_MAX = 8_000;
+/** A long lease indicates slow machines. */
+const readyLimitMs = ({ state }: View): number => Math.max(READY_MS_MAX, 2 * state.lease.ttlMs);
 
 export type TakeoverTask =
   | { readonly do: "suspect"; readonly reason: string }
@@ -119,7 +121,7 @@ function freeAtMs(now: Situation, machine: MachineRecord, bound: Bound, unit: st
 const contactEndsMs = ({ view }: Situation, { obeysSinceMs, keptSinceMs }: ObservedMachine): number =>
   obeysSinceMs === undefined
     ? keptSinceMs + view.state.lease.ttlMs * FIRST_CONTACT_PER_TTL
-    : obeysSinceMs + setupWaitMsMax(view.state.machines.size) + READY_MS_MAX;
+    : obeysSinceMs + setupWaitMsMax(view.state.machines.size) + readyLimitMs(view);
 
 function decideSuspicion(now: Situation, seen: ObservedMachine): Verdict<TakeoverTask> {
   const { nowMs } = now;
@@ -133,7 +135,7 @@ function decideSuspicion(now: Situation, seen: ObservedMachine): Verdict<Takeove
   const isSilent = obeysSinceMs === undefined;
   const reason = isSilent
     ? "the leader has not been able to connect"
-    : `not ready after ${READY_MS_MAX / 1000} s`;
+    : `not ready after ${readyLimitMs(now.view) / 1000} s`;
   return suspectAt(contactEndsMs(now, seen), reason);
 }
 

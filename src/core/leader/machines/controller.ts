@@ -37,7 +37,7 @@ import { createUnitWork, type UnitWork } from "./unit-work.ts";
 // (`setUpMachine`), then withdraw any suspicion, stop misplaced units and start the guards (`prepareMachine`).
 
 /** How long a machine may take to become ready before its connection is closed, in milliseconds. */
-const SETUP_MS_MAX = 15_000;
+const setupLimitMs = ({ lease }: ClusterState): number => Math.max(15_000, 5 * lease.ttlMs);
 
 /** Maintains the connection to one machine, renews its lease, and reconciles its units. */
 export interface MachineController extends ObservedMachine {
@@ -137,7 +137,7 @@ export function createMachineController(
         link = to;
         seen.capacity = to.inventory.capacity;
         const settingUp = setUpMachine(context, machineId, to, lapsed, () => renewOver(to.registration));
-        becomeReady(await withSetupLimit(settingUp, to, machineId, clock), to);
+        becomeReady(await withSetupLimit(settingUp, to, machineId, context), to);
         failures = noFailures;
         const reason = await to.closed;
         lapsed = lapsedClasses(reason);
@@ -268,13 +268,17 @@ async function renewAtOnce(
 const isUp = ({ state }: View, machine: string): boolean => state.machines.get(machine)?.status === "up";
 
 /** Closes the connection if the machine takes too long. If its systemd hangs, no D-Bus call is answered. */
-function withSetupLimit<T>(settingUp: Promise<T>, link: MachineLink, at: string, clock: Clock): Promise<T> {
-  const late = new FlotillaError(
-    "machine-slow",
-    `the machine did not become ready within ${SETUP_MS_MAX} ms`,
-    { at },
-  );
-  return settingUp.finally(clock.after(SETUP_MS_MAX, () => link.close(late)));
+function withSetupLimit<T>(
+  settingUp: Promise<T>,
+  link: MachineLink,
+  at: string,
+  { clock, view }: LeaderContext,
+): Promise<T> {
+  const limitMs = setupLimitMs(view.state);
+  const late = new FlotillaError("machine-slow", `the machine did not become ready within ${limitMs} ms`, {
+    at,
+  });
+  return settingUp.finally(clock.after(limitMs, () => link.close(late)));
 }
 
 const hasDelayedUnits = (view: View, machine: string): boolean =>

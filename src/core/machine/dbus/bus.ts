@@ -2,7 +2,7 @@ import type { Duplex } from "node:stream";
 import type { Clock } from "../../../util/clock.ts";
 import { cutFrames } from "../../../util/cut-frames.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { type Lifetime, withDeadline } from "../ssh/lifetime.ts";
+import { type Lifetime, type Patience, scaleTimeout, withDeadline } from "../ssh/lifetime.ts";
 import { decodeMessage, encodeCall, type Message, type MethodCall, messageLength } from "./message.ts";
 import { malformed, type Value } from "./value.ts";
 
@@ -19,7 +19,7 @@ export interface Bus {
   onSignal(listener: (signal: Signal) => void): void;
 }
 
-interface BusOptions {
+interface BusOptions extends Patience {
   readonly at: string;
   readonly clock: Clock;
   readonly life: Lifetime;
@@ -43,7 +43,8 @@ const answerBytesMax = 2 ** 20;
 const callsMax = 10_000;
 
 /** Speaks D-Bus on `stream` once it is authenticated. A malformed message ends the whole connection. */
-export async function openBus(stream: Duplex, { at, clock, life }: BusOptions): Promise<Bus> {
+export async function openBus(stream: Duplex, options: BusOptions): Promise<Bus> {
+  const { at, clock, life } = options;
   const waiting = new Map<number, Waiting>();
   const listeners: ((signal: Signal) => void)[] = [];
   let serial = 0;
@@ -90,7 +91,8 @@ export async function openBus(stream: Duplex, { at, clock, life }: BusOptions): 
     life.end(new FlotillaError("dbus-closed", "the D-Bus connection to systemd was closed", { at }));
   stream.on("error", lost).on("end", lost).on("close", lost);
   stream.write(authRequest);
-  await withDeadline(life.during(authenticated), { clock, limitMs: callLimitMs, what: "authenticating", at });
+  const limitMs = scaleTimeout(callLimitMs, options);
+  await withDeadline(life.during(authenticated), { clock, limitMs, what: "authenticating", at });
 
   return {
     call: (call, { ms = callLimitMs, bytes: bytesMax = answerBytesMax } = {}) => {
@@ -102,7 +104,7 @@ export async function openBus(stream: Duplex, { at, clock, life }: BusOptions): 
           throw new FlotillaError("dbus-busy", `too many pending D-Bus calls (limit ${callsMax})`, { at });
         const late = () =>
           reject(new FlotillaError("timeout", `D-Bus call ${call.member} timed out`, { at }));
-        cancel = clock.after(ms, late);
+        cancel = clock.after(scaleTimeout(ms, options), late);
         waiting.set(id, { bytesMax, resolve, reject });
         send(encodeCall(id, call));
       });

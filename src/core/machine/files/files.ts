@@ -3,7 +3,7 @@ import { shellScript } from "../../../util/shell-script.ts";
 import type { MachineFile } from "../../lease/machine-files.ts";
 import { filesDirectory } from "../../lease/paths.ts";
 import { runScript } from "../script.ts";
-import { withDeadline } from "../ssh/lifetime.ts";
+import { scaleTimeout, withDeadline } from "../ssh/lifetime.ts";
 import type { Connection } from "../ssh/ssh.ts";
 
 /** Files of one machine, as root. Errors: "file-failed" with the path, "path-invalid", or the connection's end. */
@@ -24,9 +24,10 @@ export const fileBytesMax = 2 ** 20;
 const batchLimitMs = 60_000;
 
 /** `files` with checks of paths and lengths, a time limit and the end of the connection. */
-export function guardedFiles(files: Files, { at, clock, life }: Connection): Files {
+export function guardedFiles(files: Files, { at, clock, life, patienceMs }: Connection): Files {
+  const limitMs = scaleTimeout(batchLimitMs, { patienceMs });
   const guard = <T>(work: Promise<T>) =>
-    withDeadline(life.during(work), { clock, limitMs: batchLimitMs, what: "files", at });
+    withDeadline(life.during(work), { clock, limitMs, what: "files", at });
   return {
     write: async (list) => {
       for (const file of list) checkFile(file, at);

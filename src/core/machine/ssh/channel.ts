@@ -3,13 +3,14 @@ import type { ClientChannel, SFTPWrapper } from "ssh2";
 import { sleep } from "../../../util/clock.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
-import { withDeadline } from "./lifetime.ts";
+import { scaleTimeout, withDeadline } from "./lifetime.ts";
 import { asRoot, type LoginOutput, loginCommand, skipLoginOutput } from "./shell.ts";
 import type { Connection } from "./ssh.ts";
 
 type Opened<T> = (error: Error | undefined, channel: T) => void;
 
-const openLimitMs = 5_000;
+/** Long, because a request cannot be repeated: its command may still start. A dead connection ends by its own timeout. */
+const openLimitMs = 20_000;
 
 /** A leader holds three sessions (the lease, shutdowns, and D-Bus or SFTP), and commands need a fourth. */
 export const sessionsMin = 4;
@@ -30,7 +31,7 @@ export async function openCommand(connection: Connection, argv: readonly string[
       // Not after an await: the first output may be in the same packet as the confirmation.
       opened(error, channel && Object.assign(channel, { login: skipLoginOutput(channel, channel.stderr) })),
     );
-  const untilMs = clock.now() + turnLimitMs;
+  const untilMs = clock.now() + scaleTimeout(turnLimitMs, connection);
   do {
     try {
       return neverThrowing(await open(connection, "exec", start));
@@ -93,7 +94,11 @@ export function tailOf(stream: Readable): () => string {
   return () => tail.toString("utf8").trim();
 }
 
-function open<T>(connection: Connection, what: string, start: (opened: Opened<T>) => void): Promise<T> {
+function open<T extends ClientChannel | SFTPWrapper>(
+  connection: Connection,
+  what: string,
+  start: (opened: Opened<T>) => void,
+): Promise<T> {
   const { at, clock, life } = connection;
   const opening = new Promise<T>((resolve, reject) => {
     if (life.reason) throw life.reason;
@@ -105,7 +110,14 @@ function open<T>(connection: Connection, what: string, start: (opened: Opened<T>
         );
     });
   });
-  return withDeadline(opening, { clock, limitMs: openLimitMs, what: `opening ${what}`, at });
+  const limitMs = scaleTimeout(openLimitMs, connection);
+  return withDeadline(opening, { clock, limitMs, what: `opening ${what}`, at }, discard);
+}
+
+/** An abandoned channel would count towards MaxSessions for as long as the connection lasts. */
+function discard(channel: ClientChannel | SFTPWrapper): void {
+  if ("stderr" in channel) neverThrowing(channel).resume().destroy();
+  else channel.on("error", () => {}).end();
 }
 
 /** An error on a channel also ends it. An "error" event without a listener would end the process. */

@@ -1,6 +1,7 @@
+import { isDeepStrictEqual } from "node:util";
 import { FlotillaError } from "../../../util/error.ts";
 import { loginFailure, openCommand, tailOf } from "./channel.ts";
-import { withDeadline } from "./lifetime.ts";
+import { type Lifetime, scaleTimeout, withDeadline } from "./lifetime.ts";
 import { asRoot } from "./shell.ts";
 import type { Connection } from "./ssh.ts";
 
@@ -24,6 +25,19 @@ export interface CommandOptions {
 const commandLimitMs = 30_000;
 const outputBytesMaxDefault = 2 ** 20;
 
+/** A command that nobody waits for any more. Closing its channel does not end it, and it keeps its session until it exits. */
+interface Abandoned {
+  readonly input: readonly unknown[];
+  readonly exited: Promise<unknown>;
+}
+const abandonedCommands = new WeakMap<Lifetime, Set<Abandoned>>();
+
+function abandon(life: Lifetime, command: Abandoned): void {
+  const commands = abandonedCommands.get(life) ?? new Set();
+  abandonedCommands.set(life, commands.add(command));
+  void command.exited.then(() => commands.delete(command));
+}
+
 /** Names a command for an error message, without sudo and without the text of a script. */
 function describeCommand(argv: readonly string[]): string {
   const words = (argv[0] === "sudo" ? argv.slice(2) : argv).slice(0, 3).join(" ");
@@ -39,16 +53,24 @@ export const runAsRoot = (
 
 /**
  * Runs a command to its end; any exit code is an answer. Rejects with "timeout", "output-too-long", "login-failed",
- * "channel-refused" or the connection's end.
+ * "channel-refused" or the connection's end. It first waits for an identical command that has timed out, so that periodic
+ * commands do not pile up.
  */
 export async function runCommand(
   connection: Connection,
   argv: readonly string[],
   options: CommandOptions = {},
 ): Promise<CommandResult> {
-  const { limitMs = commandLimitMs, outputBytesMax = outputBytesMaxDefault } = options;
+  const { outputBytesMax = outputBytesMaxDefault } = options;
   const { at, clock, life } = connection;
+  const limitMs = scaleTimeout(options.limitMs ?? commandLimitMs, connection);
+  const inTime = <T>(work: Promise<T>): Promise<T> =>
+    withDeadline(life.during(work), { clock, limitMs, what: describeCommand(argv), at });
+  const input = [argv, options.stdin];
+  for (const earlier of abandonedCommands.get(life) ?? [])
+    if (isDeepStrictEqual(earlier.input, input)) await inTime(earlier.exited);
   const channel = await openCommand(connection, argv);
+  const exited = new Promise((resolve) => channel.once("close", resolve));
   const stderr = tailOf(channel.stderr);
   const result = new Promise<CommandResult>((resolve, reject) => {
     const chunks: Buffer[] = [];
@@ -77,8 +99,9 @@ export async function runCommand(
   });
   channel.end(options.stdin);
   try {
-    return await withDeadline(life.during(result), { clock, limitMs, what: describeCommand(argv), at });
+    return await inTime(result);
   } catch (error) {
+    abandon(life, { input, exited });
     throw loginFailure(channel, connection) ?? error;
   } finally {
     channel.destroy();

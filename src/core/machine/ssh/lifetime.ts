@@ -47,6 +47,25 @@ export function createLifetime(): Lifetime {
 export const closedByUs = (at: string): FlotillaError =>
   new FlotillaError("closed", "the connection was closed locally", { at });
 
+/** How slow the operator has declared the machines to be. */
+export interface Patience {
+  /** The lease's TTL, or --ssh-timeout. */
+  readonly patienceMs?: number | undefined;
+}
+
+/** The timeouts in the source suit a patience of up to this. */
+const BASE_PATIENCE_MS = 10_000;
+/** Longer timeouts depend on the amount of work rather than on delays. */
+const SCALED_MS_MAX = 60_000;
+
+/** A timeout that is at least the patience, and grows in proportion to a long one. */
+export const scaleTimeout = (limitMs: number, { patienceMs = 0 }: Patience): number =>
+  Math.max(
+    limitMs,
+    patienceMs,
+    Math.round((Math.min(limitMs, SCALED_MS_MAX) * patienceMs) / BASE_PATIENCE_MS),
+  );
+
 /** A time limit, with the name of the work for the error. */
 interface Deadline {
   readonly clock: Clock;
@@ -55,11 +74,21 @@ interface Deadline {
   readonly at: string;
 }
 
-/** `work`, or a rejection with "timeout" after `limitMs`. The work itself goes on: the caller ends the connection. */
-export function withDeadline<T>(work: Promise<T>, deadline: Deadline): Promise<T> {
+/**
+ * `work`, or a rejection with "timeout" after `limitMs`. The work itself goes on. If its result has to be closed, pass `discard`,
+ * which gets a result that arrives too late.
+ */
+export function withDeadline<T>(
+  work: Promise<T>,
+  deadline: Deadline,
+  discard?: (late: T) => void,
+): Promise<T> {
   return new Promise((resolve, reject) => {
     const { what, limitMs, at } = deadline;
-    const late = () => reject(new FlotillaError("timeout", `${what}: timed out after ${limitMs} ms`, { at }));
+    const late = (): void => {
+      reject(new FlotillaError("timeout", `${what}: timed out after ${limitMs} ms`, { at }));
+      work.then(discard).catch(reject);
+    };
     const cancel = deadline.clock.after(limitMs, late);
     work.then(resolve, reject).finally(cancel);
   });

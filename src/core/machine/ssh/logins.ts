@@ -53,10 +53,11 @@ interface LoginOptions {
   readonly log: Log;
   /** Whether this member knows a leader. If it is cut off itself, its failures say nothing about the machines. */
   readonly hasLeader: () => boolean;
+  readonly ttlMs?: () => number;
 }
 
 export function createLogins(
-  { identity, budget, clock, log, hasLeader }: LoginOptions & { readonly clock: Clock },
+  { identity, budget, clock, log, hasLeader, ttlMs }: LoginOptions & { readonly clock: Clock },
   connect: typeof connectAhead = connectAhead,
 ): Logins {
   const entries = new Map<string, Entry>();
@@ -89,7 +90,7 @@ export function createLogins(
     const target = entry.machine;
     entry.dueMs = Number.POSITIVE_INFINITY;
     try {
-      const options = { target, identity, clock };
+      const options = { target, identity, clock, patienceMs: ttlMs?.() };
       const connection = await budget.attempt(target, () => connect(options, pinnedHostKey(target)));
       if (entries.get(keyOf(target)) !== entry) return leave(connection);
       const former = entry.connection;

@@ -5,10 +5,10 @@ import { type Clock, every } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import type { Budget } from "./budget.ts";
 import { type HostKey, parseHostKey, readHostKey } from "./host-key.ts";
-import { closedByUs, createLifetime, type Lifetime } from "./lifetime.ts";
+import { closedByUs, createLifetime, type Lifetime, type Patience, scaleTimeout } from "./lifetime.ts";
 
 /** An authenticated SSH connection. Ending its life destroys the socket at once. */
-export interface Connection {
+export interface Connection extends Patience {
   readonly client: Client;
   readonly user: string;
   /** The machine's name in messages. */
@@ -19,14 +19,14 @@ export interface Connection {
   limitSilence(ms: number): void;
 }
 
-export interface ConnectOptions {
+export interface ConnectOptions extends Patience {
   readonly target: Target;
   readonly identity: Identity;
   /** A stream to the target's sshd, if the connection is not direct. */
   readonly stream?: Duplex | undefined;
   readonly clock: Clock;
   readonly signal?: AbortSignal | undefined;
-  /** For TCP, key exchange and authentication together. */
+  /** For TCP, key exchange and authentication together. By default, an sshd that has answered gets `silenceMs` more. */
   readonly limitMs?: number;
   /** The connection ends after this long a silence. */
   readonly silenceMs?: number;
@@ -49,7 +49,8 @@ export async function connectSsh(
 ): Promise<Connection> {
   const { budget, ...unpaced } = options;
   if (budget) return budget.attempt(options.target, () => connectSsh(unpaced, accept));
-  const { target, clock, signal, limitMs = connectLimitMs, silenceMs = silenceLimitMs } = options;
+  const { target, clock, signal, patienceMs, limitMs = scaleTimeout(connectLimitMs, options) } = options;
+  const silenceMs = scaleTimeout(options.silenceMs ?? silenceLimitMs, options);
   const at = describeTarget(target);
   const life = createLifetime();
   const client = new Client();
@@ -57,10 +58,11 @@ export async function connectSsh(
   const socket = gatherWrites(
     options.stream ?? connect({ host: target.address, port: target.port, noDelay: true }),
   );
-  const silent = new FlotillaError("machine-silent", `the SSH connection timed out after ${limitMs} ms`, {
-    at,
-  });
-  const cancel = clock.after(limitMs, () => life.end(silent));
+  const giveUpAfter = (ms: number): (() => void) =>
+    clock.after(ms, () =>
+      life.end(new FlotillaError("machine-silent", `the SSH connection timed out after ${ms} ms`, { at })),
+    );
+  let cancel = giveUpAfter(limitMs);
   const abort = () => life.end(new FlotillaError("aborted", "the connection attempt was aborted", { at }));
   signal?.addEventListener("abort", abort);
   const settled = () => {
@@ -85,13 +87,18 @@ export async function connectSsh(
   } catch (error) {
     life.end(new FlotillaError("identity-invalid", "cannot use the SSH key", { at, cause: error }));
   }
-  socket.once("data", (data) => data.toString("latin1").startsWith(LOCKED_OUT) && life.end(lockedOut(at)));
+  socket.once("data", (data) => {
+    if (data.toString("latin1").startsWith(LOCKED_OUT)) life.end(lockedOut(at));
+    if (life.reason || options.limitMs !== undefined) return;
+    cancel();
+    cancel = giveUpAfter(silenceMs);
+  });
   // If ssh2 cannot parse the key, it never listens to the socket.
   socket.on("error", (error) => life.end(explain(error, at)));
   await ready;
   settled();
   const limitSilence = endOnSilence(client, socket, { life, clock, at }, silenceMs);
-  return { client, user: target.user, at, clock, life, limitSilence };
+  return { client, user: target.user, at, clock, life, patienceMs, limitSilence };
 }
 
 /** Does `work` over a connection of its own to an enrolled machine. */

@@ -43,11 +43,15 @@ export function createArtifactStores(
   identity: Identity,
   clock: Clock,
   budget: Budget,
+  ttlMs: () => number,
   directory?: string,
 ): (target: Target) => ArtifactStore {
   const open = new Map<string, Shared>();
   const connect = (target: Target, key: string): Shared => {
-    const connection = connectSsh({ target, identity, clock, budget }, pinnedHostKey(target));
+    const connection = connectSsh(
+      { target, identity, clock, budget, patienceMs: ttlMs() },
+      pinnedHostKey(target),
+    );
     const forget = (): void => void open.delete(key);
     void connection.then(({ life }) => life.onEnd(forget), forget);
     return { connection, users: new Set(), inTurn: limitConcurrency(1), cancelClose: () => {} };
