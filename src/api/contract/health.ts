@@ -82,8 +82,13 @@ export function runProblem(view: UnitView): Problem | undefined {
   }
   if (health?.status === "unhealthy") {
     const [detail, since] = [health.reason ?? about.detail, health.since ?? undefined];
-    const summary = health.code === "slow-start" ? "is still starting" : "is unhealthy";
-    return problem("unit-unhealthy", summary, { ...about, detail, since });
+    if (health.code !== "slow-start")
+      return problem("unit-unhealthy", "is unhealthy", { ...about, detail, since });
+    return problem("unit-unhealthy", "is still starting", {
+      ...about,
+      detail: `${detail}; ${slowStartHint(view)}`,
+      since,
+    });
   }
   if (!isLaunched(view) || rests === "done") return undefined;
   const crashed = where("restarting");
@@ -160,6 +165,12 @@ export function* dataProblems(
       unit,
       detail: `the new revision did not start: ${undone.reason}${undone.hasSnapshot ? `; ${dataRollbackHint(view)}` : ""}`,
     });
+}
+
+/** A rollout verifies a global unit without `trial`. */
+function slowStartHint(unit: UnitView): string {
+  const rollback = `flotillactl rollback ${projectOf(unit) ?? unit.name}`;
+  return `to stop waiting, run ${unit.trial ? rollback : `flotillactl stop ${unit.name} or, after a release, ${rollback}`}`;
 }
 
 export const dataRollbackHint = (unit: UnitView): string =>

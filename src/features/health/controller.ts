@@ -16,6 +16,7 @@ import type { Unit } from "../../core/unit/unit.ts";
 import { describeError } from "../../util/error.ts";
 import { privatePortOf } from "../containers/decisions/published-ports.ts";
 import { isProxy } from "../proxy/options.ts";
+import { watchIdleReleases } from "./controller/idle-releases.ts";
 import {
   addCheckResult,
   afterPeers,
@@ -26,6 +27,7 @@ import {
   decideRemedy,
   type HealthAnswers,
   type HealthTask,
+  idleHealth,
   isBeingVerified,
   isKnownDown,
   isStarting,
@@ -402,7 +404,10 @@ function createHealthChecks(context: Leader): HealthChecks {
     if (currentHealth(now, unit, before) !== currentHealth(now, unit, after)) context.observed([unit]);
   };
   const queue = createQueue<HealthTask>(context, {
-    decide: (unit) => decideHealth(situation(), unit, answers.get(unit)),
+    decide: (unit) => {
+      const verdict = decideHealth(situation(), unit, answers.get(unit));
+      return verdict.task?.do === "check" && releases.isPaused(unit) ? {} : verdict;
+    },
     perform: async (unit, task) =>
       task.do === "check" ? check(unit, task) : void resultOf(await propose(task.command)),
   });
@@ -427,20 +432,21 @@ function createHealthChecks(context: Leader): HealthChecks {
     const ofPorts = ports.of(unit, machine);
     return healthWith(unit, ofPorts?.concernsOnlyProxies ? undefined : ofPorts);
   };
+  const checkedHealth: HealthChecks["of"] = (unit, machine) => healthWith(unit, ports.of(unit, machine));
+  const releases = watchIdleReleases(context, { healthChecks: { of: checkedHealth } });
   return {
     look: (units) => {
       for (const unit of units) if (answers.has(unit) && isKnownDown(situation(), unit)) answers.delete(unit);
-      queue.look(units);
-      ports.look(units);
-      activations.look(units);
+      for (const part of [releases, queue, ports, activations]) part.look(units);
     },
-    of: (unit, machine) => healthWith(unit, ports.of(unit, machine)),
+    of: (unit, machine) => {
+      const health = checkedHealth(unit, machine);
+      return health?.code === "slow-start" && releases.isIdle(unit) ? idleHealth(health) : health;
+    },
     warningOf: ports.warningOf,
     direct: { healthChecks: { of: directHealth } },
     end: () => {
-      queue.end();
-      ports.end();
-      activations.end();
+      for (const part of [releases, queue, ports, activations]) part.end();
     },
   };
 }

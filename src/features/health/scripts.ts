@@ -11,6 +11,7 @@ import { definitionOn } from "../../core/schedule/view.ts";
 import { type Attachment, dropInMode } from "../../core/unit/attachment.ts";
 import { describeError, FlotillaError, maskUrlCredentials } from "../../util/error.ts";
 import { shellScript } from "../../util/shell-script.ts";
+import type { ProcessCounters, UnitActivity } from "./decisions/idle-releases.ts";
 import { hasData } from "./decisions/slow-starts.ts";
 import type { HealthCheck } from "./options.ts";
 
@@ -309,11 +310,54 @@ function outputOf({ exitCode, stdout, stderr }: CommandResult): string {
   throw new FlotillaError("port-check-failed", stderr || `the command ended with status ${exitCode}`);
 }
 
+const ACTIVITY_LIMIT_S = 30;
+
+/** What these units have done so far. Rejects with "activity-unknown", "timeout" or the connection's end. */
+async function readActivity(
+  connection: Connection,
+  units: readonly string[],
+): Promise<Map<string, UnitActivity>> {
+  const { stdout } = await runScript(connection, {
+    shell: "bash",
+    text: shellScript("features/health/scripts/activity.sh"),
+    // sudo would log the whole script each time.
+    isPiped: true,
+    args: ["--", ...units],
+    limitMs: ACTIVITY_LIMIT_S * 1000,
+    failure: { code: "activity-unknown" },
+  });
+  const activity = new Map<string, UnitActivity>();
+  let processes = new Map<string, ProcessCounters>();
+  for (const line of stdout.split("\n")) {
+    const [kind, name = "", detail = "", ...counters] = line.split(" ");
+    const [cpuMs = 0, readBytes = 0, writtenBytes = 0] = counters.map(Number);
+    if (kind === "process")
+      processes.set(name, { isBlocked: detail === "D", cpuMs, readBytes, writtenBytes });
+    if (kind !== "unit") continue;
+    processes = new Map();
+    activity.set(name, { logCursor: detail, processes });
+  }
+  return activity;
+}
+
+/** Pauses or resumes the checks that a starting container of a Compose project makes itself: see await_health. */
+async function pauseOwnChecks(connection: Connection, unit: string, isPaused: boolean): Promise<void> {
+  await runScript(connection, {
+    shell: "sh",
+    text: isPaused ? '[ ! -e "$1/@late" ] || touch "$1/@paused"' : 'rm -f "$1/@paused"',
+    args: [`/run/flotilla-compose/${unit.replace(/\.service$/, "")}`],
+    limitMs: ACTIVITY_LIMIT_S * 1000,
+    failure: { code: "activity-unknown" },
+  });
+}
+
 const operations = (bind: BindOperation, { checks }: SharedLimits) => ({
   checkHealth: bind(checkHealth, checks),
   findListeners: bind(findListeners, checks),
   // A firewall makes these hang, which must not delay the health checks.
   tryPort: bind(tryPort, 2),
+  readActivity: bind(readActivity, 1),
+  pauseOwnChecks: bind(pauseOwnChecks, 1),
 });
 
 declare module "../../core/machine/link.ts" {

@@ -211,6 +211,11 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     checkHealth: async (check) => sick.get(checkName(check)) ?? { kind: "good" },
     findListeners: async (_, ports) =>
       ports.map((port) => ({ port, address: "00000000", isLoopback: false, holders: [] })),
+    readActivity: async (units) => {
+      const processes = new Map([["7:1", { isBlocked: false, cpuMs: 0, readBytes: 0, writtenBytes: 0 }]]);
+      return new Map(units.map((unit) => [unit, { logCursor: "", processes }]));
+    },
+    pauseOwnChecks: async () => undefined,
     tryPort: async () => undefined,
     maintainFirewall: async () => undefined,
     readPlatform: async () => "linux/amd64",

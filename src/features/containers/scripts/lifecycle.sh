@@ -21,6 +21,8 @@ await_health() {
       echo "$1 is not healthy after $2 s, and keeps running${said:+; its check said: $said}" >&2
     fi
     sleep 1
+    # The leader pauses the checks while it measures whether a late release is working. It renews the file meanwhile.
+    while [ -e "$RUNTIME_DIRECTORY/@paused" ] && [ -n "$(find "$RUNTIME_DIRECTORY/@paused" -newermt '-20 seconds')" ]; do sleep 1; done
   done
 }
 

@@ -18,6 +18,7 @@ import { isUnderWay } from "../../rollouts/state/hooks.ts";
 import type { HealthOptions } from "../options.ts";
 import type { CheckResult } from "../scripts.ts";
 import { type HealthFailure, healthFailureOf } from "../state.ts";
+import { IDLE_LIMIT_MS } from "./idle-releases.ts";
 import { hasCompleted, hasData, hasStartLimit } from "./slow-starts.ts";
 
 /** The health checks of one start of a unit. Times are on the leader's clock. */
@@ -227,6 +228,13 @@ export const lateHealth = ({ catalog }: View, unit: string, reason: string | nul
   reason,
   isStarting: true,
   code: hasData(catalog, unit) ? "slow-start" : undefined,
+});
+
+/** The health of a late unit whose release has stopped working. Unlike a slow start, it is a failure. */
+export const idleHealth = (late: CheckedHealth): CheckedHealth => ({
+  ...late,
+  code: undefined,
+  reason: `${late.reason}, and it has done no work for ${IDLE_LIMIT_MS / 60_000} min`,
 });
 
 /** Without `machine`, a crash loop on any machine counts. */

@@ -115,6 +115,12 @@ export async function connectSimulated(
         }),
       askCopies: async () => ({ kind: "silent" }),
       findListeners: async () => [],
+      // Simulated units run no programs, so they are always idle.
+      readActivity: async (units) => {
+        const processes = new Map([["7:1", { isBlocked: false, cpuMs: 0, readBytes: 0, writtenBytes: 0 }]]);
+        return new Map(units.map((unit) => [unit, { logCursor: "", processes }]));
+      },
+      pauseOwnChecks: async () => undefined,
       tryPort: async () => undefined,
       maintainFirewall: async () => undefined,
       readPlatform: async () => "linux/amd64",
