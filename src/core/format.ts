@@ -58,6 +58,7 @@ export const introducedIn = {
   "sync-volumes": 12,
   incidents: 13,
   "lost-writes": 13,
+  repairs: 13,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */
