@@ -232,7 +232,9 @@ gone() {                                   # after the stop: nothing of it is le
   if [ -e "$C/outside/$1" ]; then
     read -r -a ways <"$C/outside/$1"
     for way in "${ways[@]:1}"; do
-      [[ ! $2 || $way == pam=* ]] || return # $2: it was killed, and a killed client may have asked its daemon for more
+      # $2: it was killed, and a killed client may have asked its daemon for more. Only "run" and "create" put a container
+      # in the slice, and their container is listed as created before anybody can ask for its start.
+      [[ ! $2 || $way == pam=* || "${ways[0]} $way" == "in "*:* ]] || return
       case $way in
         pam=*) ! logins "$C/outside/$1" ;;
         *:*) out=$(timeout 0.5 "${way%%:*}" ps -aq --filter=status={created,running,paused} --filter "name=^${way#*:}$" 2>/dev/null </dev/null) && [ ! "$out" ] ;;

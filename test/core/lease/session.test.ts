@@ -408,6 +408,15 @@ test("what a unit starts outside its cgroup is noted until its runtime says that
   assert.is(readFileSync(`${bin}/asked`, "utf8"), asked);
   assert.not(existsSync(`${run}/outside/x.service`));
   assert.is(await answer(next, "gone z.service"), "ok");
+
+  // A fence kills a client that is slow to end. Its machine must be able to return without a reboot.
+  assert.is(await answer(next, "outside v.service in docker:web"), "ok");
+  running("echo 4711");
+  assert.is(await answer(next, "gone v.service killed"), "bad");
+  running("exit 0");
+  assert.is(await answer(next, "gone v.service killed"), "ok");
+  assert.is(await answer(next, "outside unnamed.service in slice"), "ok");
+  assert.is(await answer(next, "gone unnamed.service killed"), "bad");
 });
 
 test("when somebody deletes the directory, the connection ends by itself", async () => {

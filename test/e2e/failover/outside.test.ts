@@ -110,4 +110,26 @@ test("a stop that ended in SIGKILL proves nothing: the unit moves only after a r
   await untilWritesOn(await scene.home(unit));
 });
 
+test("a machine returns without a reboot after its fence has killed the client of a container in the slice", async () => {
+  const file = write(
+    unit,
+    "[Service]",
+    "ExecStart=/usr/local/bin/docker run --cgroup-parent=flotilla.slice --name box /usr/local/bin/writer",
+    // The client outlasts the grace period, as it does on a slow machine.
+    "KillSignal=SIGWINCH",
+    "[X-Flotilla]",
+    "Exclusive=yes",
+  );
+  await expect("start", "--replace", file);
+  const before = await scene.home(unit);
+  await untilWritesOn(before);
+  const boot = before.bootId();
+  before.partition();
+  await untilElsewhere(before);
+  before.heal();
+  await scene.untilWhole();
+  assert.is(before.bootId(), boot);
+  await untilWritesOn(await scene.home(unit));
+});
+
 test.run();
