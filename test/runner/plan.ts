@@ -140,6 +140,7 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
           { ...onMachines(`test/e2e/fixtures/shared-cluster.ts ${sharingFiles.join(" ")}`), kind: "tests" },
           onMachines("test/tools/conformance/main.ts"),
           onMachines(`test/tools/soak/main.ts ${shortWalk}`),
+          onMachines("test/tools/story/main.ts 000"),
         ],
         [
           tool("shellcheck", "shellcheck", ".ci/run", ...scripts),
@@ -155,7 +156,7 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
       inTurn(
         { ...onMachines("test/e2e/cluster/upgrade-compose.test.ts 0.6.0"), kind: "tests" },
         onMachines("test/tools/demo/demo.ts --leader"),
-        onMachines("test/tools/story/main.ts all"),
+        onMachines("test/tools/story/main.ts 001 002 003 004 005 006"),
         onMachines("test/tools/story/main.ts 000 --uml"),
         onMachines("test/tools/story/main.ts drbd"),
         onMachines("test/tools/story/main.ts 007"),

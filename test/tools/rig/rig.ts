@@ -246,6 +246,9 @@ export function findRig(name: string): Rig | undefined {
   return existsSync(planFile) ? assemble(JSON.parse(readFileSync(planFile, "utf8")) as Plan) : undefined;
 }
 
+/** The rigs that this process has opened and not yet taken down. */
+export const ownedRigs = (): Rig[] => [...owned].flatMap((name) => findRig(name) ?? []);
+
 /** Cuts the power of all machines, and gives them new root disks. They stay off, and keep their addresses, IDs and host keys. */
 export async function reinstallMachines({ name, directory, machines }: Rig): Promise<void> {
   await vanishTogether(machines);

@@ -104,23 +104,23 @@ async function tellCopies(cluster: Cluster, since: number): Promise<number> {
   return told.at(-1)?.at ?? Number.NaN;
 }
 
-/** A sum over the files of a copy, as they lie on its machine's disk. */
-const sumOf = (machine: Machine): Promise<string> =>
-  machine.exec(
-    "bash",
-    "-c",
-    `cd ${bricks}/data && find . -type f ! -name probe | sort | xargs -d '\\n' md5sum | md5sum | cut -c1-32`,
-  );
+/** The checksum and name of each file in a machine's brick. */
+async function checksumsOf(machine: Machine): Promise<string[]> {
+  const script = `cd ${bricks}/data && find . -type f -exec md5sum {} +`;
+  return (await machine.exec("sh", "-c", script)).trim().split("\n");
+}
 
 async function endWhole(cluster: Cluster): Promise<boolean> {
   headline("MariaDB is stopped: the copies are the same, file by file");
   await show(cluster, unitFile("").slice(0, -1), "unload", service);
   await untilWhole(cluster);
-  const sums = await Promise.all(cluster.rig.machines.map(sumOf));
-  cluster.rig.machines.forEach(({ name }, i) => {
-    say(`${sums[i]?.trim()}  ${name}:${bricks}/data`);
-  });
-  return new Set(sums).size === 1;
+  const copies = await Promise.all(cluster.rig.machines.map(checksumsOf));
+  const differs = (line: string): boolean => copies.some((copy) => !copy.includes(line));
+  for (const [index, copy] of copies.entries()) {
+    say(`${cluster.rig.machines[index]?.name}:${bricks}/data has ${copy.length} files`);
+    for (const line of copy.filter(differs)) say(`  differs: ${line}`);
+  }
+  return !copies.flat().some(differs);
 }
 
 export async function play(): Promise<Outcome> {

@@ -1,5 +1,7 @@
 import { parseCommandLine } from "../command-line.ts";
 import { requireMachines } from "../rig/available.ts";
+import { ownedRigs } from "../rig/rig.ts";
+import { printDiagnostics } from "./diagnose.ts";
 
 // Plays stories: node --import tsx test/tools/story/main.ts 004|all
 
@@ -54,6 +56,10 @@ for (const name of asked) {
     lines.push(`story ${name}: ${isOk ? "ok" : "failed"} ${figures}`);
   } catch (error) {
     lines.push(`story ${name}: failed: ${error instanceof Error ? error.message : String(error)}`);
+    for (const rig of ownedRigs()) {
+      await printDiagnostics(rig);
+      await rig.down();
+    }
   }
   console.log(`\n${lines.at(-1)}`);
 }

@@ -76,22 +76,10 @@ export async function watchVisits(cluster: Cluster, machines: readonly Machine[]
 }
 
 /** Resolves once visits are counted on another machine than this one, with which one that is. */
-export async function elsewhere({ cluster, machines, visits }: Watch, before: Machine): Promise<Machine> {
+export async function elsewhere({ machines, visits }: Watch, before: Machine): Promise<Machine> {
   const since = visits.length;
   const isElsewhere = ({ host }: Visit) => host !== before.address;
-  await until("redis answers elsewhere", () => visits.slice(since).filter(isElsewhere).length > 20).catch(
-    async (error) => {
-      for (const args of [
-        ["events", "--since=5m"],
-        ["why", redis],
-        ["journal", redis],
-      ]) {
-        const { stdout, stderr } = await cluster.ctl(args);
-        say(`$ flotillactl ${args.join(" ")}\n${stdout}${stderr}`);
-      }
-      throw error;
-    },
-  );
+  await until("redis answers elsewhere", () => visits.slice(since).filter(isElsewhere).length > 20);
   const host = visits.slice(since).find(isElsewhere)?.host;
   return machines.find(({ address }) => address === host) as Machine;
 }
