@@ -7,6 +7,7 @@ import { commandIndex, completeCommand, isGiven } from "./arguments/command-line
 import { addGlobalOptions, type GlobalOptions } from "./arguments/global-options.ts";
 import { addCommand, type CommandDeclaration, declaredCommands, listCommand } from "./command.ts";
 import { applyContext } from "./connection/contexts.ts";
+import { refuseForeignCommand } from "./equivalents.ts";
 import { exitCodeOf, exitCodes, runExitHooks } from "./exit.ts";
 import { useFullOverview, useShortOverview } from "./help.ts";
 import { setDebugging, showProgress, tellError } from "./output/terminal.ts";
@@ -58,6 +59,7 @@ function commandName(word: string, declared: readonly CommandDeclaration[]): str
 async function prepare(program: Command, given: readonly string[]): Promise<string[]> {
   const valued = valuedOf(program);
   const index = commandIndex(given, valued);
+  if (index !== undefined) refuseForeignCommand(given.slice(index));
   const declared = declaredCommands();
   const verb = index === undefined ? undefined : commandName(given[index] ?? "", declared);
   if (index !== undefined && verb === "help")
