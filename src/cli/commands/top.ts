@@ -133,7 +133,10 @@ function machineLines({ machines }: WatchedCluster, room: number): readonly Line
       condition: conditionOfMachine(machine),
     };
   });
-  const [head, ...lines] = alignRows(["MACHINE", "STATUS", "ROLE", "UNITS", "MEMORY", "CPU"], rows);
+  const [head, ...lines] = alignRows(
+    ["MACHINE", "STATUS", "ROLE", "UNITS", "RESERVED MEMORY", "RESERVED CPU"],
+    rows,
+  );
   return [...(head ? [head] : []), ...shorten(lines, room)];
 }
 
