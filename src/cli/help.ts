@@ -14,6 +14,7 @@ export const everydayCommands: readonly string[] = [
   "start",
   "apply",
   "rollback",
+  "ps",
   "list-units",
   "why",
   "logs",

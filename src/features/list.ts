@@ -5,6 +5,7 @@ import { apply } from "./apply/feature.ts";
 import { artifacts } from "./artifacts/feature.ts";
 import { containers } from "./containers/feature.ts";
 import { datasets } from "./datasets/feature.ts";
+import { diagnosis } from "./diagnosis/feature.ts";
 import { dns } from "./dns/feature.ts";
 import { escapes } from "./escapes/feature.ts";
 import { health } from "./health/feature.ts";
@@ -31,6 +32,7 @@ export const features: readonly Feature[] = [
   health,
   dns,
   maintenance,
+  diagnosis,
   readiness,
   apply,
   compat,

@@ -35,6 +35,7 @@ import { checkRequest } from "../../src/features/apply/routes/hooks.ts";
 import { type RebootsAnswer, rebootPlanQuery, rebootRequest } from "../../src/features/maintenance/routes.ts";
 import { rollbackRequest } from "../../src/features/rollouts/routes/hooks.ts";
 import { releaseVolumeRequest } from "../../src/features/volumes/routes/hooks.ts";
+import { FlotillaError } from "../../src/util/error.ts";
 import { volumes } from "../features/volumes/commands/volumes.ts";
 import { past, pastOf, returnOf, revisionsOf } from "./past.ts";
 
@@ -94,6 +95,10 @@ const entry = (host: number, number: number, units: string) =>
 export class FakeCluster {
   readonly units = new Map<string, Unit>();
   readonly requests: { method: string; path: string; key: string | undefined }[] = [];
+  /** Each request with its body. */
+  readonly calls: string[] = [];
+  /** A test's own answers, by method and path. An error becomes a refusal. */
+  readonly routes = new Map<string, (query: Record<string, string>) => unknown>();
   readonly behaviours = new Map<string, Behaviour>();
   /** Answers of the next requests, instead of what they ask for. */
   readonly outages: (Answer | "hang-up")[] = [];
@@ -158,6 +163,10 @@ export class FakeCluster {
 
   async #answer(route: string, url: URL, body: unknown): Promise<Answer> {
     const query = Object.fromEntries(url.searchParams);
+    this.calls.push(`${route} ${JSON.stringify(body ?? query)}`);
+    const own = await this.routes.get(route)?.(query);
+    if (own instanceof FlotillaError) return refuse(502, own.code, own.message);
+    if (own !== undefined) return { status: 200, body: own };
     switch (route) {
       case "GET /v1/units":
         return { status: 200, body: await this.#list(unitsQuery.parse(query)) };

@@ -1,7 +1,8 @@
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { createMerge, formatEntry, parseEntry } from "../../src/cli/commands/journal.ts";
+import { createMerge, formatEntry } from "../../src/cli/commands/journal.ts";
+import { parseEntry } from "../../src/util/journal-entry.ts";
 
 const entry = (timeUs: number, message: unknown = "hello") => {
   const fields = { __REALTIME_TIMESTAMP: String(timeUs), MESSAGE: message, _HOSTNAME: "m1", _PID: "7" };

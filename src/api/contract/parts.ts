@@ -29,3 +29,6 @@ export const unitsInParts = <Unit extends GivenUnit>(units: readonly Unit[]): Un
   inParts(units, ({ text, files = [] }) =>
     files.reduce((length, file) => length + file.text.length, text.length),
   );
+
+/** The most lines of a log that one request returns. */
+export const LOG_LINES_MAX = 100_000;

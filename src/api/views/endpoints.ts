@@ -5,12 +5,19 @@ import { privatePortOf } from "../../features/containers/decisions/published-por
 import { urlOf } from "../../features/proxy/options.ts";
 
 /** Where clients reach a service of a Compose project. */
-export function endpointsOf({ catalog, state, homeOf }: View, name: string): string[] | undefined {
-  const unit = catalog.get(name);
+export function endpointsOf(view: View, name: string): string[] | undefined {
+  const unit = view.catalog.get(name);
   if (!unit?.compose || unit.flotilla.ports.length === 0) return undefined;
+  return serviceEndpoints(view, name, view.homeOf(name) ?? "");
+}
+
+/** Where clients reach any service while it runs on this machine. */
+export function serviceEndpoints({ catalog, state }: View, name: string, machineId: string): string[] {
+  const unit = catalog.get(name);
+  if (!unit) return [];
   // Replicas run outside the group, which has the virtual addresses.
-  const virtual = unit.requires.flatMap((one) => catalog.get(one)?.flotilla.addresses ?? []);
-  const machine = state.machines.get(homeOf(name) ?? "");
+  const virtual = [name, ...unit.requires].flatMap((one) => catalog.get(one)?.flotilla.addresses ?? []);
+  const machine = state.machines.get(machineId);
   const hosts = virtual.length > 0 || !machine ? virtual.map(({ ip }) => ip) : [machine.address];
   const ports = unit.flotilla.ports.filter(({ port }) => port !== privatePortOf(unit));
   return [

@@ -5,7 +5,7 @@ import { FlotillaError } from "../../util/error.ts";
 import { parseUnitArguments } from "../arguments/unit-args.ts";
 import { print, show } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { expandGlobs, hintFor } from "../units/selection.ts";
+import { expandGlobs, expandProjects, hintFor } from "../units/selection.ts";
 
 const endLine = (text: string) => (text === "" || text.endsWith("\n") ? text : `${text}\n`);
 
@@ -25,10 +25,11 @@ export const formatContents = (
 
 export function define(command: Command): void {
   command
-    .argument("[unit...]", "unit names, or quoted glob patterns such as 'app@*'")
+    .argument("[unit...]", "units, Compose projects, or quoted glob patterns such as 'app@*'")
     .action(async (given: string[], _options: unknown, self: Command) => {
       const { client } = await openSession(self);
-      const names = parseUnitArguments(await expandGlobs(client, given)).map(({ name }) => name);
+      const expanded = await expandGlobs(client, await expandProjects(client, given));
+      const names = parseUnitArguments(expanded).map(({ name }) => name);
       const { units } = await client.units({ names, text: true });
       const known = new Map(units.map((unit) => [unit.name, unit]));
       for (const [index, name] of names.entries()) {

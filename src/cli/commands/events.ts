@@ -2,13 +2,13 @@ import { type Command, InvalidArgumentError } from "commander";
 import type { Client } from "../../api/client/client.ts";
 import type { EventView } from "../../api/contract/member.ts";
 import { EVENTS_MAX } from "../../core/cluster/events.ts";
-import { parseSpanWithUnit } from "../../core/unit/values.ts";
 import { describeError } from "../../util/error.ts";
+import { parseMoment } from "../arguments/moment.ts";
 import { followEvents } from "../follow.ts";
 import { findMachine, machinesCalled } from "../machines/names.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { matchesUnit } from "../units/selection.ts";
+import { expandProjects, matchesUnit } from "../units/selection.ts";
 
 interface Options {
   readonly follow?: boolean;
@@ -30,8 +30,9 @@ async function createFilter(
   { unit, machine }: Options,
 ): Promise<(event: EventView) => boolean> {
   const machines = machine === undefined ? undefined : await machineIds(client, machine);
+  const patterns = unit && (await expandProjects(client, unit));
   return (event) =>
-    (unit === undefined || unit.some((pattern) => matchesUnit(pattern, event.unit ?? ""))) &&
+    (patterns === undefined || patterns.some((pattern) => matchesUnit(pattern, event.unit ?? ""))) &&
     (machines === undefined || machines(event.machine ?? ""));
 }
 
@@ -52,7 +53,7 @@ export function define(command: Command): void {
       "show only events after a time (2026-01-31T12:00Z), an age (90s, 10m, 2h, 1d) or an event ID",
       (text) => parseSince(text, Date.now()),
     )
-    .option("--unit <name...>", "show only events for these unit names or quoted glob patterns")
+    .option("--unit <name...>", "show only events for these units, projects or quoted glob patterns")
     .option("--machine <machine>", "show only events for this machine (name, address, ID or ID prefix)")
     .option("--json", "print one JSON object per line")
     .action(async (options: Options, self: Command) => {
@@ -81,16 +82,12 @@ export type Since =
   | { readonly kind: "moment"; readonly atMs: number }
   | { readonly kind: "event"; readonly index: number; readonly place: number };
 
-/** Date.parse alone would take "1.2.3" for a day of 2003. */
-const momentIn = (text: string) => (/^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN);
-
 /** @throws InvalidArgumentError */
 export function parseSince(text: string, nowMs: number): Since {
   const [, index, place] = /^([0-9]{1,15})\.([0-9]{1,6})$/.exec(text) ?? [];
   if (index !== undefined) return { kind: "event", index: Number(index), place: Number(place) };
-  const agoMs = parseSpanWithUnit(text);
-  const atMs = agoMs === undefined ? momentIn(text) : nowMs - agoMs;
-  if (!Number.isNaN(atMs)) return { kind: "moment", atMs };
+  const atMs = parseMoment(text, nowMs);
+  if (atMs !== undefined) return { kind: "moment", atMs };
   throw new InvalidArgumentError(
     "Expected an ISO 8601 time, a duration (90s, 10m, 2h, 1d), or an event ID (1234.0).",
   );

@@ -6,7 +6,7 @@ import { chooseColumns } from "../output/listing.ts";
 import { formatTable } from "../output/table.ts";
 import { printJson, printLines, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { selectUnits } from "../units/selection.ts";
+import { expandProjects, isProjectService, selectUnits } from "../units/selection.ts";
 
 export interface HistoryOptions {
   readonly fields: string;
@@ -58,7 +58,7 @@ function show(
 
 export function define(command: Command): void {
   command
-    .argument("<unit...>", "unit names, or quoted glob patterns such as 'app@*'")
+    .argument("<unit...>", "units, Compose projects, or quoted glob patterns such as 'app@*'")
     .option(
       "--fields <list>",
       `columns, of: ${Object.keys(columns).join(",")}`,
@@ -95,7 +95,7 @@ shown.`,
       }
       const chosen = chooseColumns(columns, options.fields);
       const { client } = await openSession(self);
-      const units = await selectUnits(client, given);
+      const units = await selectUnits(client, await expandProjects(client, given, isProjectService));
       const answers = await Promise.all(
         units.map(({ name }) => client.call("GET /v1/units/:name/history", { path: { name } })),
       );

@@ -2,32 +2,14 @@ import type { Command } from "commander";
 import type { MachineRef } from "../../api/contract/common.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
+import { createLineSplitter, type JournalEntry, parseEntry, textOf } from "../../util/journal-entry.ts";
 import { atLeast } from "../arguments/change-options.ts";
 import { exitCodes, usageError } from "../exit.ts";
 import { readJournal } from "../follow.ts";
 import { callMachine } from "../machines/names.ts";
 import { print, show, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { selectUnits } from "../units/selection.ts";
-
-/** One entry of a machine's journal, as `journalctl --output=json` writes it on one line. */
-interface JournalEntry {
-  /** Microseconds since the epoch, on the machine's clock. */
-  readonly timeUs: number;
-  readonly line: string;
-  readonly fields: Readonly<Record<string, unknown>>;
-}
-
-/** Returns undefined if the line is no entry. */
-export function parseEntry(line: string): JournalEntry | undefined {
-  try {
-    const fields: Record<string, unknown> = JSON.parse(line);
-    const timeUs = Number(fields["__REALTIME_TIMESTAMP"]);
-    return Number.isFinite(timeUs) ? { timeUs, line, fields } : undefined;
-  } catch {
-    return undefined;
-  }
-}
+import { expandProjects, isProjectService, selectUnits } from "../units/selection.ts";
 
 /** The formats of journalctl(1) in which the entries of several machines can be shown together. */
 const mergedOutputs = ["short", "short-iso", "short-precise", "short-unix", "cat", "json"] as const;
@@ -44,13 +26,6 @@ export function formatEntry(entry: JournalEntry, output: MergedOutput): string {
   const process = pid === undefined ? name : `${name}[${textOf(pid)}]`;
   const start = `${formatTime(entry.timeUs, output)} ${textOf(fields["_HOSTNAME"])} ${process}: `;
   return start + message.replaceAll("\n", `\n${" ".repeat(start.length)}`);
-}
-
-/** journalctl writes a value that is not UTF-8 as an array of bytes, and a repeated field as an array of values. */
-function textOf(value: unknown): string {
-  if (!Array.isArray(value)) return value === null || value === undefined ? "" : String(value);
-  if (value.every((byte) => typeof byte === "number")) return Buffer.from(value).toString("utf8");
-  return textOf(value[0]);
 }
 
 const months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
@@ -71,15 +46,19 @@ function formatTime(timeUs: number, output: Exclude<MergedOutput, "cat" | "json"
 }
 
 /** Sorts the entries of several journals by time. */
-interface Merge {
-  add(entry: JournalEntry): void;
+interface Merge<Entry> {
+  add(entry: Entry): void;
   /** Returns the entries that are due at `nowMs`, oldest first. The first result has at most the newest `lines`. */
-  take(nowMs: number): JournalEntry[];
+  take(nowMs: number): Entry[];
 }
 
 /** `now` is in milliseconds. Each entry waits `holdMs`, because an older one may still arrive. */
-export function createMerge(lines: number, now: () => number, holdMs: number): Merge {
-  const held: { readonly entry: JournalEntry; readonly atMs: number }[] = [];
+export function createMerge<Entry extends { readonly timeUs: number }>(
+  lines: number,
+  now: () => number,
+  holdMs: number,
+): Merge<Entry> {
+  const held: { readonly entry: Entry; readonly atMs: number }[] = [];
   let isFirst = true;
   return {
     add: (entry) => void held.push({ entry, atMs: now() }),
@@ -103,17 +82,22 @@ interface JournalOptions {
 }
 
 /** How long an entry waits for an older one from another machine. journald alone takes a quarter of a second to deliver. */
-const holdMs = 500;
+export const holdMs = 500;
 /** How often entries that have waited long enough are printed. */
-const flushMs = 100;
+export const flushMs = 100;
 
-async function showJournals(
+export async function showJournals(
   given: readonly string[],
   options: JournalOptions,
   command: Command,
 ): Promise<void> {
   const session = await openSession(command);
-  const sources = journalSources(await selectUnits(session.client, given));
+  const names = await expandProjects(
+    session.client,
+    given,
+    (unit) => isProjectService(unit) && unit.observed.length > 0,
+  );
+  const sources = journalSources(await selectUnits(session.client, names));
   const [first, ...others] = sources;
   if (first === undefined) return;
   const { output, follow = false } = options;
@@ -138,7 +122,7 @@ async function showMerged(
   { lines, follow, output }: { lines: number; follow: boolean; output: MergedOutput },
 ): Promise<void> {
   const { clock, signal } = session;
-  const merge = createMerge(lines, clock.now, follow ? holdMs : 0);
+  const merge = createMerge<JournalEntry>(lines, clock.now, follow ? holdMs : 0);
   const flush = () => {
     for (const entry of merge.take(clock.now())) print(formatEntry(entry, output));
   };
@@ -146,11 +130,9 @@ async function showMerged(
   const read = async ({ machine, units }: Source): Promise<void> => {
     const query = { units, machine: machine.id, lines, output: "json", follow };
     const reading = readJournal(session, query, () => {
-      let rest = "";
+      const split = createLineSplitter();
       return (chunk) => {
-        const parts = (rest + chunk).split("\n");
-        rest = parts.pop() ?? "";
-        for (const entry of parts.map(parseEntry)) if (entry !== undefined) merge.add(entry);
+        for (const entry of split(chunk).map(parseEntry)) if (entry !== undefined) merge.add(entry);
       };
     });
     await reading.catch((error) => {
@@ -170,7 +152,7 @@ async function showMerged(
 
 export function define(command: Command): void {
   command
-    .argument("[unit...]", "unit names, or quoted glob patterns such as 'app@*'")
+    .argument("[unit...]", "units, Compose projects, or quoted glob patterns such as 'app@*'")
     .option("-n, --lines <n>", "number of recent lines to show", atLeast(0), 10)
     .option("--tail <n>", "the same as --lines", atLeast(0))
     .option("-f, --follow", "keep printing new lines")

@@ -101,18 +101,9 @@ export const coreCommands: readonly CommandDeclaration[] = [
   {
     name: "journal",
     group: "monitoring",
-    summary: "same as logs",
+    summary: "print the journal of units on their present machines",
     examples: ["db.service --lines 50", "--follow 'web@*'"],
     isEndless: true,
-    load: () => import("./journal.ts"),
-  },
-  {
-    name: "logs",
-    group: "monitoring",
-    summary: "print the logs of units",
-    examples: ["-f --tail 50 db"],
-    isEndless: true,
-    needsFullName: true,
     load: () => import("./journal.ts"),
   },
   {

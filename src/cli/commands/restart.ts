@@ -7,8 +7,23 @@ import { tellOnInterrupt } from "../exit.ts";
 import { callOnTerminal } from "../machines/names.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { selectUnits } from "../units/selection.ts";
+import { expandProjects, isProjectService, selectUnits } from "../units/selection.ts";
 import { expectGoal } from "../units/wait.ts";
+
+/** Of a project: its containers, and whatever else of it is stopped. */
+async function selectRestarted(
+  { client }: Session,
+  given: readonly string[],
+  isRolling: boolean,
+): Promise<UnitView[]> {
+  const isWanted = (unit: UnitView): boolean =>
+    // The restart of the project's own unit includes its group, so a rollout needs further steps only for replicas.
+    isRolling
+      ? isProjectService(unit) && unit.desired === "launched" && unit.name.includes("@")
+      : !unit.isTemplate &&
+        (unit.desired === "loaded" || (unit.desired === "launched" && isProjectService(unit)));
+  return selectUnits(client, await expandProjects(client, given, isWanted));
+}
 
 async function restart(
   given: readonly string[],
@@ -16,7 +31,7 @@ async function restart(
   command: Command,
 ): Promise<void> {
   const session = await openSession(command);
-  const units = await selectUnits(session.client, given);
+  const units = await selectRestarted(session, given, options.rolling ?? false);
   const names = units.map(({ name }) => name);
   const asked = `the restart of ${names.join(", ")} may already have been requested`;
   if (options.rolling) {
@@ -59,13 +74,15 @@ export async function followRestart(
 }
 
 export function define(command: Command): void {
-  command.argument("[unit...]", "unit names, or quoted glob patterns such as 'app@*'").addHelpText(
-    "after",
-    `
+  command
+    .argument("[unit...]", "units, Compose projects, or quoted glob patterns such as 'app@*'")
+    .addHelpText(
+      "after",
+      `
 Units that systemd stops along with the named units are also restarted. A unit
 that is only loaded is started. The command returns when all units are active
 and healthy again; for a global unit, it waits for every machine.`,
-  );
+    );
   addWaitOptions(command)
     .option("--rolling", "restart one unit or machine at a time, and stop at the first failure")
     .action(restart);

@@ -2,12 +2,13 @@ import type { Command } from "commander";
 import type { StatusAnswer, UnitView } from "../../api/contract/unit.ts";
 import { formatBackup, formatVerified } from "../../features/datasets/commands/backup-age.ts";
 import { systemClock } from "../../util/clock.ts";
+import { limitConcurrency } from "../../util/concurrency.ts";
 import { exitCodes } from "../exit.ts";
 import { callMachine } from "../machines/names.ts";
 import { print, show, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
 import { describeReason } from "../units/failures.ts";
-import { selectUnits } from "../units/selection.ts";
+import { expandProjects, isProjectService, namesProjectOf, selectUnits } from "../units/selection.ts";
 
 /** Prints the output of systemctl from each machine. Returns its first exit status that is not 0. */
 function printStatus(unit: UnitView, { outputs }: StatusAnswer): number {
@@ -36,7 +37,9 @@ function printStatus(unit: UnitView, { outputs }: StatusAnswer): number {
     for (const reason of unit.reasons) tell(`  ${describeReason(reason, unit)}`);
   if (outputs.length > 0 && unit.health) print(describeHealth(unit.health));
   if (outputs.length === 0) return exitCodes.notActive;
-  return outputs.find(({ exitCode }) => exitCode !== 0)?.exitCode ?? exitCodes.ok;
+  // Between two crashes, systemctl finds the unit active.
+  const otherwise = unit.health?.code === "crash-loop" ? exitCodes.notActive : exitCodes.ok;
+  return outputs.find(({ exitCode }) => exitCode !== 0)?.exitCode ?? otherwise;
 }
 
 function describeHealth({ status, reason, since }: NonNullable<UnitView["health"]>): string {
@@ -44,23 +47,29 @@ function describeHealth({ status, reason, since }: NonNullable<UnitView["health"
   return `     Health: ${status}${from}${reason === null ? "" : `: ${reason}`}`;
 }
 
+/** Each request is an SSH login, and sshd drops some if more than ten are under way. */
+const REQUESTS_AT_ONCE = 8;
+
 export function define(command: Command): void {
   command
-    .argument("[unit...]", "unit names, or quoted glob patterns such as 'app@*'")
+    .argument("[unit...]", "units, Compose projects, or quoted glob patterns such as 'app@*'")
     .option("--no-block", "ignored; accepted for compatibility with fleetctl")
     .option("--ssh-port <port>", "ignored; accepted for compatibility with fleetctl")
-    .addHelpText("after", "\nExits with status 3 if a unit is not active.")
+    .addHelpText("after", "\nExits with status 3 if a unit is not active, or keeps crashing.")
     .action(async (given: string[], _options: unknown, self: Command) => {
       const session = await openSession(self);
-      const units = await selectUnits(session.client, given);
+      const names = await expandProjects(session.client, given, isProjectService);
+      const units = await selectUnits(session.client, names);
+      const inTurn = limitConcurrency(REQUESTS_AT_ONCE);
       const answers = units.map(async (unit) => ({
         unit,
-        answer: await session.client.call("POST /v1/status", { body: { name: unit.name } }),
+        answer: await inTurn(() => session.client.call("POST /v1/status", { body: { name: unit.name } })),
       }));
       for (const [index, { unit, answer }] of (await Promise.all(answers)).entries()) {
         if (index > 0) print("");
         const exitCode = printStatus(unit, answer);
-        if (exitCode !== exitCodes.ok) process.exitCode ??= exitCode;
+        const isFinishedPart = unit.rests === "done" && given.some((one) => namesProjectOf(one, unit));
+        if (exitCode !== exitCodes.ok && !isFinishedPart) process.exitCode ??= exitCode;
       }
     });
 }

@@ -17,6 +17,8 @@ export interface Listing<Row> {
   rows(client: Client): Promise<Row[]>;
   /** The unit of a row. With it, the command accepts names of units. */
   unitOf?(row: Row): string;
+  /** Whether a name is that of the row's Compose project. */
+  isOfProject?(row: Row, name: string): boolean;
   /** Whether the table shows a row; by default it shows all. The notes always cover all rows. */
   isShown?(row: Row): boolean;
   /** The key by which rows are sorted. */
@@ -39,7 +41,8 @@ export const formatHash = (hash: string, isFull: boolean) => (isFull ? hash : ha
 
 /** Makes `command` print the listing, with the options that all listings have. */
 export function addListing<Row>(command: Command, listing: Listing<Row>): void {
-  if (listing.unitOf) command.argument("[unit...]", "list only these unit names or quoted glob patterns");
+  if (listing.unitOf)
+    command.argument("[unit...]", "list only these units, projects or quoted glob patterns");
   command
     .option("--fields <list>", `columns, of: ${Object.keys(listing.columns).join(",")}`, listing.fields)
     .option("-l, --full", "do not abbreviate IDs and hashes")
@@ -61,15 +64,19 @@ export function addListing<Row>(command: Command, listing: Listing<Row>): void {
     });
 }
 
-function choose<Row>({ unitOf }: Listing<Row>, rows: Row[], patterns: readonly string[]): Row[] {
+const matches = <Row>({ unitOf, isOfProject }: Listing<Row>, row: Row, pattern: string): boolean =>
+  (unitOf !== undefined && matchesUnit(pattern, unitOf(row))) || (isOfProject?.(row, pattern) ?? false);
+
+function choose<Row>(listing: Listing<Row>, rows: Row[], patterns: readonly string[]): Row[] {
+  const { unitOf } = listing;
   if (!unitOf) return rows;
   if (patterns.length === 0) return rows.filter((row) => !isDerived(unitOf(row)));
-  return rows.filter((row) => patterns.some((pattern) => matchesUnit(pattern, unitOf(row))));
+  return rows.filter((row) => patterns.some((pattern) => matches(listing, row, pattern)));
 }
 
 /** @throws FlotillaError `unit-not-found` when one of the patterns finds nothing */
-function expectRows<Row>({ unitOf }: Listing<Row>, rows: Row[], patterns: readonly string[]): void {
-  const isFound = (pattern: string) => rows.some((row) => unitOf && matchesUnit(pattern, unitOf(row)));
+function expectRows<Row>(listing: Listing<Row>, rows: Row[], patterns: readonly string[]): void {
+  const isFound = (pattern: string) => rows.some((row) => matches(listing, row, pattern));
   const missing = patterns.filter((pattern) => !isFound(pattern));
   if (missing.length === 0) return;
   throw new FlotillaError("unit-not-found", `no listed unit matches ${missing.join(", ")}`);

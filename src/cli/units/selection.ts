@@ -1,11 +1,12 @@
 import type { Client } from "../../api/client/client.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { matchGlob } from "../../core/unit/glob.ts";
-import { membershipOf } from "../../features/containers/options/compose.ts";
+import { isProject, otherMembersOf } from "../../features/containers/commands/compose-project.ts";
+import { membershipOf, projectOf } from "../../features/containers/options/compose.ts";
 import { isDerived } from "../../features/datasets/options/data.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { mostSimilar } from "../../util/similar.ts";
-import { parseUnitArguments } from "../arguments/unit-args.ts";
+import { parseUnitArgument, parseUnitArguments } from "../arguments/unit-args.ts";
 import { usageError } from "../exit.ts";
 
 /** Whether the text is a pattern. A path is none, because the shell expands those. */
@@ -32,9 +33,82 @@ function unitsMatching(known: readonly UnitView[], pattern: string): string[] {
     .filter(({ name, isTemplate }) => matchesUnit(pattern, name) && (!isTemplate || pattern.includes("@.")))
     .map(({ name }) => name);
   if (found.length > 0) return found;
-  throw new FlotillaError("unit-not-found", `no unit matches ${pattern}`, {
+  throw noMatch(pattern);
+}
+
+const noMatch = (pattern: string): FlotillaError =>
+  new FlotillaError("unit-not-found", `no unit matches ${pattern}`, {
     hint: "run flotillactl list-unit-files to see all units",
   });
+
+/** The shortest argument for a unit. */
+export const shortUnitName = (name: string): string => name.replace(/\.service$/, "");
+
+/** Whether the argument is the name of the unit's Compose project. `shop.service` is only the project's own unit. */
+export const namesProjectOf = (given: string, unit: UnitView): boolean =>
+  !unit.isDestroyed && projectOf(unit) === given;
+
+/** Whether the unit runs a container of a Compose project, unlike the project's own unit, its networks and its volumes. */
+export const isProjectService = (unit: UnitView): boolean =>
+  !unit.isTemplate && membershipOf(unit)?.service !== undefined;
+
+/** Puts behind each name of a Compose project the names of its other units, as far as they are wanted. */
+export async function expandProjects(
+  client: Client,
+  given: readonly string[],
+  isWanted: (unit: UnitView) => boolean = () => true,
+): Promise<string[]> {
+  // Most names are no projects, and then the list of all units is not needed.
+  const names = given.filter((one) => /^[\w-]+$/.test(one)).map((one) => `${one}.service`);
+  const named = names.length > 0 ? (await client.units({ names })).units : [];
+  const members = (await otherMembersOf(client, named.filter(isProject))).filter(isWanted);
+  return given.flatMap((one) => [
+    one,
+    ...members.filter((unit) => namesProjectOf(one, unit)).map(({ name }) => name),
+  ]);
+}
+
+/** Tests for the units that run under a name: a unit, the containers of a project, or the instances of a template. */
+function runsUnder(given: string): (unit: UnitView) => boolean {
+  const { name } = parseUnitArgument(given);
+  return (unit) => {
+    if (unit.isTemplate || unit.isDestroyed || isProject(unit)) return false;
+    if (isGlob(given)) return matchesUnit(given, unit.name);
+    const aliases = isProjectService(unit)
+      ? [`${projectOf(unit)}.service`, unit.name.replace(/@.*\./, ".")]
+      : [];
+    return [unit.name, unit.name.replace(/@.*\./, "@."), ...aliases].includes(name);
+  };
+}
+
+/** The units that run under these names, for commands that concern processes. A project's own unit has none. */
+export function unitsNamed(known: readonly UnitView[], given: readonly string[]): UnitView[] {
+  const tests = given.map(runsUnder);
+  return known.filter((unit) => tests.some((test) => test(unit)));
+}
+
+/** @throws FlotillaError `unit-not-found` if nothing runs under one of the names */
+export function expectNamed(known: readonly UnitView[], given: readonly string[]): void {
+  const missing = given.find((one) => !known.some(runsUnder(one)));
+  if (missing === undefined) return;
+  if (isGlob(missing)) throw noMatch(missing);
+  const { name } = parseUnitArgument(missing);
+  const unit = known.find((one) => one.name === name && !one.isDestroyed);
+  if (!unit) throw unknownError(known, [name]);
+  throw new FlotillaError(
+    "unit-not-found",
+    `${missing} has no ${unit.isTemplate ? "instances" : "containers"}`,
+  );
+}
+
+/** Like `selectUnit`, but a project's name stands for its only container. @throws FlotillaError `usage`, `unit-not-found` */
+export async function selectService(client: Client, given: string): Promise<UnitView> {
+  const [, ...services] = await expandProjects(client, [given], isProjectService);
+  if (services.length <= 1) return selectUnit(client, services[0] ?? given);
+  throw usageError(
+    `the project ${given} has several containers`,
+    `specify one of ${services.map(shortUnitName).join(", ")}`,
+  );
 }
 
 /** The units that were named, by name or glob, each once. @throws FlotillaError `usage`, `unit-not-found` */
@@ -56,22 +130,24 @@ export async function knownUnits(client: Client, names: readonly string[]): Prom
   const { units } = await client.units({ names });
   const byName = new Map(units.filter((unit) => !unit.isDestroyed).map((unit) => [unit.name, unit]));
   const missing = names.filter((name) => !byName.has(name));
-  if (missing.length > 0) throw await unknownError(client, missing);
+  if (missing.length > 0) throw unknownError((await client.units()).units, missing);
   return names.flatMap((name) => byName.get(name) ?? []);
 }
 
-async function unknownError(client: Client, names: readonly string[]): Promise<FlotillaError> {
+function unknownError(known: readonly UnitView[], names: readonly string[]): FlotillaError {
   const [first = ""] = names;
   const message =
     names.length === 1 ? `unit ${first} does not exist` : `units do not exist: ${names.join(", ")}`;
   return new FlotillaError("unit-not-found", message, {
-    hint: (await hintFor(client, first)) ?? "run flotillactl list-unit-files to see all units",
+    hint: hintAmong(known, first) ?? "run flotillactl list-unit-files to see all units",
   });
 }
 
 /** A hint with the name that was probably meant. */
-export async function hintFor(client: Client, name: string): Promise<string | undefined> {
-  const { units } = await client.units();
+export const hintFor = async (client: Client, name: string): Promise<string | undefined> =>
+  hintAmong((await client.units()).units, name);
+
+function hintAmong(units: readonly UnitView[], name: string): string | undefined {
   const services = units.filter((unit) => {
     const service = membershipOf(unit)?.service;
     return service !== undefined && `${service}.service` === name && !unit.isTemplate && !unit.isDestroyed;

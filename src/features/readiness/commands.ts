@@ -1,20 +1,29 @@
 import type { Command } from "commander";
 import type { MachineRef } from "../../api/contract/common.ts";
-import { isRunning, processStatus } from "../../api/contract/health.ts";
+import { isRunning, processStatus, runProblem, servingStatusOn } from "../../api/contract/health.ts";
 import { describeProblem, needsAttention, type Problem } from "../../api/contract/problem.ts";
 import type { HistoryEntryView, Observed, Reason, UnitView } from "../../api/contract/unit.ts";
 import { exitCodes } from "../../cli/exit.ts";
 import { askForMachine, callMachine, formatMachine } from "../../cli/machines/names.ts";
-import { output, print, printJson, showProgress, tell } from "../../cli/output/terminal.ts";
-import { openSession } from "../../cli/session.ts";
-import { journalTailOf } from "../../cli/units/failures.ts";
-import { matchesUnit, selectUnit } from "../../cli/units/selection.ts";
+import { output, showProgress, tell } from "../../cli/output/terminal.ts";
+import { openSession, type Session } from "../../cli/session.ts";
+import {
+  expandProjects,
+  isProjectService,
+  matchesUnit,
+  selectUnit,
+  shortUnitName,
+} from "../../cli/units/selection.ts";
 import { basisOf, wasMovedManually } from "../../compat/commands/earlier-sentences.ts";
 import { formatTimeSpan } from "../../core/unit/values.ts";
+import { describeError } from "../../util/error.ts";
+import { isProject, otherMembersOf } from "../containers/commands/compose-project.ts";
 import { inTermsOf, withComposeKeys } from "../containers/decisions/compose/hints.ts";
 import { formatBackup, formatVerified } from "../datasets/commands/backup-age.ts";
 import { templateOfPrimaryUnit } from "../datasets/options/replica-set.ts";
 import type { BackupView } from "../datasets/routes/backup-view.ts";
+import { lastOutputOf } from "../diagnosis/commands/log-reader.ts";
+import { serviceStateOn } from "../diagnosis/commands/service-state.ts";
 import type { GroupLossView, MachineLossView, ReadyAnswer, WhyAnswer } from "./routes.ts";
 
 /** More reasons of one kind are summarized, because a hundred machines may each report a different amount of free memory. */
@@ -89,7 +98,7 @@ async function ready(given: string | undefined, { unit, look, json }: Options, s
     ...olderMemberDefaults,
     ...(await client.call("GET /v1/ready", { query: { machine: machine?.id, look } })),
   };
-  const answer = unit === undefined ? whole : about(whole, unit);
+  const answer = unit === undefined ? whole : about(whole, await expandProjects(client, unit));
   output({ json }, answer, () => describeReady(answer, clock.wall()));
   if (!look && !json)
     tell("Not checked, because of --no-look: programs, users, mounts and free space on the machines");
@@ -104,7 +113,7 @@ async function ready(given: string | undefined, { unit, look, json }: Options, s
 function defineReady(command: Command): void {
   command
     .argument("[machine]", "simulate only the failure of this machine (name, address, ID or ID prefix)")
-    .option("--unit <name...>", "check only these unit names or quoted glob patterns")
+    .option("--unit <name...>", "check only these units, projects or quoted glob patterns")
     .option("--no-look", "skip the checks of programs, users, mounts and free space on the failover targets")
     .option("--json", "print the result as JSON")
     .addHelpText(
@@ -344,29 +353,89 @@ const describeData = (group: GroupLossView): string[] =>
     return `    ${loss.unit} would lose recent writes: its latest backup is ${age}`;
   });
 
+/** The answer about a unit, with its last lines if it fails. */
+type Finding = WhyAnswer & { readonly log: readonly string[] };
+
+const isFailing = (unit: UnitView): boolean =>
+  servingStatusOn(unit, mainObservation(unit)).state === "failed";
+
+async function examine(session: Session, name: string): Promise<Finding> {
+  const answer = await session.client.call("GET /v1/units/:name/why", { path: { name } });
+  const seen = mainObservation(answer.unit);
+  if (!seen || !isFailing(answer.unit)) return { ...answer, log: [] };
+  const log = await lastOutputOf(session, name, seen.machine.id).catch((error) => {
+    if (session.signal.aborted) throw error;
+    tell(`Warning: cannot read the log of ${name}: ${describeError(error)}`);
+    return [];
+  });
+  return { ...answer, log };
+}
+
 async function why(given: string, { json }: { readonly json?: boolean }, self: Command): Promise<void> {
   const session = await openSession(self);
-  const { name } = await selectUnit(session.client, given);
-  const answer = await session.client.call("GET /v1/units/:name/why", { path: { name } });
-  if (json) return printJson(answer);
-  const seen = mainObservation(answer.unit);
-  const journal =
-    seen && processStatus(seen).state === "failed" ? await journalTailOf(session, name, seen.machine.id) : [];
-  print(explain(answer, journal, session.clock.wall()).join("\n"));
+  const { client, clock } = session;
+  const unit = await selectUnit(client, given);
+  const own = await examine(session, unit.name);
+  if (!isProject(unit)) return output({ json }, own, () => explain(own, own.log, clock.wall()));
+  const members: Finding[] = [];
+  // A network or a volume matters only if it fails.
+  for (const member of await otherMembersOf(client, [unit]))
+    if (isProjectService(member) || isFailing(member)) members.push(await examine(session, member.name));
+  output({ json }, { ...own, members }, () => explainProject(own, members, clock.wall()));
+}
+
+/** The state of each container, the reasons for those in trouble, and then the place and the data of the project. */
+function explainProject(own: Finding, members: readonly Finding[], nowMs: number): string[] {
+  const isUp = own.unit.observed.some(isRunning);
+  const failing = members.filter(({ unit }) => isFailing(unit));
+  // While the project's own unit is down, its reason is that of all containers.
+  const troubled = members.filter(
+    ({ unit }) => !isFailing(unit) && (unit.undone ?? (isUp && (unit.pending ?? runProblem(unit)))),
+  );
+  const stateOf = ({ unit }: Finding): string => {
+    const state = serviceStateOn(unit, mainObservation(unit));
+    return state === "running" && unit.health?.status === "unhealthy" ? "unhealthy" : state;
+  };
+  const states = [...failing, ...members.filter((one) => !failing.includes(one))].map(stateOf);
+  const counts = [...new Set(states)].map(
+    (state) => `${states.filter((one) => one === state).length} ${state}`,
+  );
+  const project = shortUnitName(own.unit.name);
+  return [
+    `Project ${project}: ${counts.join(", ") || "no containers"}.`,
+    ...members.map((one) => {
+      const { name, machine } = one.unit;
+      return `  ${shortUnitName(name)}: ${stateOf(one)}${machine ? ` on ${shortName(machine)}` : ""}`;
+    }),
+    suggest(`ps ${project}`),
+    ...[...failing, ...troubled].flatMap((one) => [
+      "",
+      ...explainState(one, nowMs),
+      ...explainProblems(one.unit, one.log),
+    ]),
+    "",
+    ...(isUp && own.unit.machine
+      ? [`The project is placed on ${callMachine(own.unit.machine)}.`]
+      : explainState(own, nowMs)),
+    ...explainDetails(own, own.log, nowMs),
+  ];
 }
 
 function defineWhy(command: Command): void {
   command
-    .argument("<unit>", "unit name, or a quoted glob pattern that matches one unit")
+    .argument("<unit>", "unit, Compose project, or a quoted glob pattern that matches one unit")
     .option("--json", "print the result as JSON")
     .action(why);
 }
 
 /** Explains a unit, with suggested commands. `journal` is the end of its journal, if it has failed. */
 export function explain(answer: WhyAnswer, journal: readonly string[], nowMs: number): string[] {
+  return [...explainState(answer, nowMs), ...explainDetails(answer, journal, nowMs)];
+}
+
+function explainDetails(answer: WhyAnswer, journal: readonly string[], nowMs: number): string[] {
   const { unit } = answer;
   return [
-    ...explainState(answer, nowMs),
     ...explainProblems(unit, journal),
     ...(unit.isTemplate || unit.isDestroyed
       ? []
@@ -435,7 +504,10 @@ function explainState({ unit, stays, machineProblem }: WhyAnswer, nowMs: number)
     ];
   if (active === "inactive" && desired !== "launched")
     return [`${name} is loaded on ${on}${there}, and is not running.`, suggest(`start ${name}`)];
-  const state = { active: "is running", failed: "has failed" }[active] ?? `is ${active}`;
+  const isCrashing = serviceStateOn(unit, observed[0]) === "crashing";
+  const state = isCrashing
+    ? "keeps crashing"
+    : ({ active: "is running", failed: "has failed" }[active] ?? `is ${active}`);
   return [`${name} ${state} on ${on}${there} (${active}, ${sub}).`, suggest(`status ${name}`)];
 }
 
@@ -468,7 +540,7 @@ function explainProblems(unit: UnitView, journal: readonly string[]): string[] {
     ...explainCollisions(unit),
     ...(health?.code === "check-unable" ? [`Its health check cannot run: ${health.reason}`] : []),
     ...(journal.length > 0
-      ? ["Recent log entries:", ...journal.map((line) => `    | ${line}`), suggest(`journal ${name}`)]
+      ? ["Recent log entries:", ...journal.map((line) => `    | ${line}`), suggest(`logs ${name}`)]
       : []),
   ];
 }

@@ -16,6 +16,8 @@ operate  POST   /v1/destroy
 operate  POST   /v1/move
 operate  POST   /v1/status
 operate  GET    /v1/journal
+operate  GET    /v1/logs
+read     GET    /v1/usage
 operate  POST   /v1/quadlet
 operate  POST   /v1/images
 operate  POST   /v1/platforms

@@ -7,13 +7,15 @@ import { type ConnectOptions, connectSsh, overSsh, pinnedHostKey } from "../ssh/
 
 export interface JournalOptions {
   readonly units: readonly string[];
-  readonly lines: number;
+  readonly lines: number | "all";
   /** journalctl's --output: "short", "json", ... */
   readonly output: string;
   readonly follow: boolean;
+  /** Further options of journalctl. */
+  readonly flags?: readonly string[];
 }
 
-export function journalCommand({ units, lines, output, follow }: JournalOptions): string[] {
+export function journalCommand({ units, lines, output, follow, flags = [] }: JournalOptions): string[] {
   const base = [
     "journalctl",
     "--quiet",
@@ -21,6 +23,7 @@ export function journalCommand({ units, lines, output, follow }: JournalOptions)
     ...units.map((unit) => `--unit=${unit}`),
     `--lines=${lines}`,
     `--output=${output}`,
+    ...flags,
   ];
   return follow ? [...base, "--follow"] : base;
 }

@@ -5,7 +5,7 @@ import { chooseColumns, formatHash } from "../../../cli/output/listing.ts";
 import { formatTable } from "../../../cli/output/table.ts";
 import { printJson, printLines, show } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
-import { selectUnits } from "../../../cli/units/selection.ts";
+import { expandProjects, isProjectService, selectUnits } from "../../../cli/units/selection.ts";
 import type { RevisionsAnswer, RevisionView } from "../routes/hooks.ts";
 import { revisionNotFound } from "../state/revisions.ts";
 import { differenceOfRevisions, isCurrent } from "./revision.ts";
@@ -31,8 +31,12 @@ export async function showContents(
   const isDefault = self.getOptionValueSource("fields") === "default";
   const chosen = chooseColumns(columns, isDefault ? Object.keys(columns).join(",") : options.fields);
   const { client } = await openSession(self);
-  const units = await selectUnits(client, given);
   const hasText = revision !== undefined || diff !== undefined;
+  // Each unit numbers its own revisions, so a number cannot apply to a whole project.
+  const units = await selectUnits(
+    client,
+    hasText ? given : await expandProjects(client, given, isProjectService),
+  );
   const answers = await Promise.all(
     units.map(({ name }) =>
       client.call("GET /v1/units/:name/revisions", { path: { name }, query: { text: hasText || undefined } }),

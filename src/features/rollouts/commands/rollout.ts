@@ -5,6 +5,7 @@ import { exitCodes } from "../../../cli/exit.ts";
 import { formatTable } from "../../../cli/output/table.ts";
 import { muffle, print, printJson, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
+import { expandProjects } from "../../../cli/units/selection.ts";
 import { expectRollouts } from "../../../compat/commands/earlier-members.ts";
 import type { RolloutView } from "../routes/hooks.ts";
 import { describeActivity, followRollout, isInProgress } from "./follow.ts";
@@ -17,11 +18,13 @@ interface StatusOptions {
 /** `web`, `web@` and `web@1` all name the rollout of `web@.service`. */
 async function findRollouts({ client }: Session, given: string | undefined): Promise<RolloutView[]> {
   await expectRollouts(client);
-  const { name } = parseUnitArgument(given ?? "");
-  const names = [name, name.replace(/@?\*?(\.\w+)$/, "@$1")];
   const { rollouts } = await client.call("GET /v1/rollouts");
-  return rollouts.filter(
-    (one) => given === undefined || names.includes(one.name) || one.units.includes(name),
+  if (given === undefined) return [...rollouts];
+  const names = (await expandProjects(client, [given])).map((one) => parseUnitArgument(one).name);
+  return rollouts.filter((one) =>
+    names.some(
+      (name) => [name, name.replace(/@?\*?(\.\w+)$/, "@$1")].includes(one.name) || one.units.includes(name),
+    ),
   );
 }
 
@@ -54,17 +57,20 @@ async function status(given: string | undefined, options: StatusOptions, command
 
 async function cancel(given: string, options: WaitOptions, command: Command): Promise<void> {
   const session = await openSession(command);
-  const rollout = (await findRollouts(session, given)).find(isInProgress);
-  await session.client.call("DELETE /v1/rollouts/:name", { path: { name: rollout?.name ?? given } });
-  if (rollout && options.block) await followRollout(session, rollout, timeoutMsOf(options));
-  print(`Cancelled the rollout of ${rollout?.name ?? given}`);
+  const running = (await findRollouts(session, given)).filter(isInProgress);
+  // If there is none, the leader explains that.
+  const names = running.length > 0 ? running.map(({ name }) => name) : [given];
+  for (const name of names) await session.client.call("DELETE /v1/rollouts/:name", { path: { name } });
+  if (options.block)
+    for (const rollout of running) await followRollout(session, rollout, timeoutMsOf(options));
+  for (const name of names) print(`Cancelled the rollout of ${name}`);
 }
 
 export function define(rollout: Command): void {
   rollout
     .command("status", { isDefault: true })
     .description("show the current and the most recent rollouts")
-    .argument("[unit]", "a template or unit (default: all)")
+    .argument("[unit]", "a template, unit or project (default: all)")
     .option("--wait", "wait for the rollouts in progress; exit with status 1 if one fails")
     .option("--json", "print the rollouts as JSON")
     .action(status);
@@ -72,7 +78,7 @@ export function define(rollout: Command): void {
     rollout
       .command("cancel")
       .description("stop a rollout and roll back the units that it has changed")
-      .argument("<unit>", "a template or unit")
+      .argument("<unit>", "a template, unit or project")
       .addHelpText("after", "\nA second cancel also stops the rollback, and leaves the units as they are."),
   ).action(cancel);
 }

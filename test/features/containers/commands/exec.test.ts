@@ -52,8 +52,8 @@ test("a missing command or a misplaced option is refused before any login", asyn
   assert.equal(server.commands, []);
 });
 
-test("logs is journal, and the abbreviations of older commands keep their meaning", async () => {
-  const { stdout } = await ctl("logs", "--tail", "2", "blog-db");
+test("logs with --output is journal, and the abbreviations of older commands keep their meaning", async () => {
+  const { stdout } = await ctl("logs", "-o", "short", "--tail", "2", "blog-db");
   assert.is(stdout.trim().split("\n").length, 2);
   assert.is(stdout, (await ctl("journal", "-n", "2", "blog-db")).stdout);
   assert.match((await ctl("lo", "--help")).stdout, "Usage: flotillactl load");

@@ -94,7 +94,7 @@ test("a unit that fails shows the end of its journal, and one that was moved whe
     flotillactl status web.service
 Recent log entries:
     | no such file
-    flotillactl journal web.service
+    flotillactl logs web.service
 It left m1/192.0.2.49 because it was moved manually.
     flotillactl history web.service
 Other eligible machines: m1/192.0.2.49. Running units are not rebalanced automatically.

@@ -1,0 +1,292 @@
+import { setTimeout as pause } from "node:timers/promises";
+import { stripVTControlCharacters } from "node:util";
+import { type Command, InvalidArgumentError, Option } from "commander";
+import type { Client } from "../../../api/client/client.ts";
+import { isPassing } from "../../../api/client/sender.ts";
+import type { MachineRef } from "../../../api/contract/common.ts";
+import { LOG_LINES_MAX } from "../../../api/contract/parts.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
+import { parseMoment } from "../../../cli/arguments/moment.ts";
+import { createMerge, flushMs, holdMs, showJournals } from "../../../cli/commands/journal.ts";
+import { exitCodes, usageError } from "../../../cli/exit.ts";
+import { keepFollowing } from "../../../cli/follow.ts";
+import { callMachine } from "../../../cli/machines/names.ts";
+import { printLines, tell } from "../../../cli/output/terminal.ts";
+import { openSession, type Session } from "../../../cli/session.ts";
+import { expectNamed, shortUnitName, unitsNamed } from "../../../cli/units/selection.ts";
+import { limitConcurrency } from "../../../util/concurrency.ts";
+import { describeError, FlotillaError } from "../../../util/error.ts";
+import type { LogLine } from "../routes/contract.ts";
+import { isLeaderTooOld, readLogs, streamLogs } from "./log-reader.ts";
+
+interface Options {
+  readonly lines?: number;
+  readonly tail?: number;
+  /** Milliseconds since the epoch. */
+  readonly since?: number;
+  readonly follow?: boolean;
+  readonly timestamps?: boolean;
+  readonly json?: boolean;
+  readonly output?: string;
+}
+
+/** A machine, and the units whose lines are read there. */
+interface Source {
+  readonly machine: MachineRef;
+  readonly units: string[];
+}
+
+type Line = LogLine & { readonly machine: MachineRef };
+type Place = { readonly unit: string; readonly machine: MachineRef };
+
+const DEFAULT_LINES = 10;
+const REQUESTS_AT_ONCE = 8;
+const RETRY_MS = 1_000;
+/** Each attempt is an SSH login, which a machine's firewall may count. */
+const MACHINE_RETRY_MS = 10_000;
+
+const presentPlaces = (units: readonly UnitView[]): Place[] =>
+  units.flatMap(({ name, isGlobal, observed, machine }) =>
+    (isGlobal ? observed.map((on) => on.machine) : [machine ?? []].flat()).map((one) => ({
+      unit: name,
+      machine: one,
+    })),
+  );
+
+async function formerPlaces(client: Client, units: readonly UnitView[], sinceMs: number): Promise<Place[]> {
+  const inTurn = limitConcurrency(REQUESTS_AT_ONCE);
+  const histories = await Promise.all(
+    units.map(({ name }) => inTurn(() => client.call("GET /v1/units/:name/history", { path: { name } }))),
+  );
+  return histories.flatMap(({ unit, stays }) =>
+    stays
+      .filter(({ until }) => until !== null && Date.parse(until) >= sinceMs)
+      .map(({ machine }) => ({ unit, machine })),
+  );
+}
+
+function sourcesOf(places: readonly Place[]): Source[] {
+  const byId = new Map<string, Source>();
+  for (const { unit, machine } of places) {
+    const source = byId.get(machine.id) ?? { machine, units: [] };
+    if (!source.units.includes(unit)) source.units.push(unit);
+    byId.set(machine.id, source);
+  }
+  return [...byId.values()];
+}
+
+function createPrinter(
+  units: readonly UnitView[],
+  { timestamps, json }: Options,
+): (lines: readonly Line[]) => void {
+  const globals = units.filter(({ isGlobal }) => isGlobal).map(({ name }) => name);
+  const labelOf = ({ unit, machine }: Place): string =>
+    shortUnitName(unit) + (globals.includes(unit) ? `/${machine.name ?? machine.address}` : "");
+  let width = Math.max(0, ...presentPlaces(units).map((place) => labelOf(place).length));
+  const format = (line: Line): string[] => {
+    const { unit, machine, message } = line;
+    const time = new Date(line.timeUs / 1000).toISOString();
+    if (json)
+      return [
+        JSON.stringify({ time, unit, machine: machine.id, machineName: machine.name ?? null, message }),
+      ];
+    width = Math.max(width, labelOf(line).length);
+    const prefix = `${labelOf(line).padEnd(width)} | ${timestamps ? `${time} ` : ""}`;
+    // On a terminal, an application's colors would otherwise be shown as escaped control characters.
+    const text = process.stdout.isTTY ? stripVTControlCharacters(message) : message;
+    return text.split("\n").map((part) => prefix + part);
+  };
+  return (lines) => {
+    if (lines.length > 0) printLines(lines.flatMap(format));
+  };
+}
+
+const warnOf = (machine: MachineRef, error: unknown): void =>
+  tell(`Warning: the lines on ${callMachine(machine)} are missing: ${describeError(error)}`);
+
+/** The recent lines of each machine that answers, by its ID. */
+async function readRecent(
+  { client, signal }: Session,
+  sources: readonly Source[],
+  range: { readonly lines: number; readonly sinceUs: number },
+): Promise<Map<string, Line[]>> {
+  const recent = new Map<string, Line[]>();
+  const read = async ({ machine, units }: Source): Promise<void> => {
+    try {
+      const lines = await readLogs(client, { ...range, unit: units.join(","), machine: machine.id });
+      recent.set(
+        machine.id,
+        lines.map((line) => ({ ...line, machine })),
+      );
+    } catch (error) {
+      if (signal.aborted || isLeaderTooOld(error) || hasCode(error, /^forbidden$/)) throw error;
+      warnOf(machine, error);
+    }
+  };
+  await Promise.all(sources.map(read));
+  return recent;
+}
+
+const hasCode = (error: unknown, code: RegExp): boolean =>
+  error instanceof FlotillaError && code.test(error.code);
+
+/** Follows units on one machine. After any interruption it resumes behind the last line, so that none is lost or repeated. */
+async function followSource(
+  { client, signal }: Session,
+  { machine, units }: Source,
+  fromUs: number,
+  onLine: (line: Line) => void,
+): Promise<void> {
+  const query = { unit: units.join(","), machine: machine.id, follow: true, sinceUs: fromUs };
+  let hasWarned = false;
+  for (let waitMs = 0; ; ) {
+    try {
+      await pause(waitMs, undefined, { signal });
+      waitMs = RETRY_MS;
+      await streamLogs(client, query, (line) => {
+        query.sinceUs = line.timeUs + 1;
+        hasWarned = false;
+        onLine({ ...line, machine });
+      });
+    } catch (error) {
+      if (signal.aborted || hasCode(error, /^(unit|machine)-not-found$/)) return;
+      if (isPassing(error, true)) continue;
+      if (!hasWarned) warnOf(machine, error);
+      [hasWarned, waitMs] = [true, MACHINE_RETRY_MS];
+    }
+  }
+}
+
+/** Follows the named units wherever they are placed, until Ctrl-C. `startOn` gives the time of the first line to print. */
+async function followUnits(
+  session: Session,
+  given: readonly string[],
+  first: readonly Place[],
+  startOn: (machine: MachineRef) => number,
+  printer: (lines: readonly Line[]) => void,
+): Promise<void> {
+  const { client, clock, signal } = session;
+  const merge = createMerge<Line>(Number.POSITIVE_INFINITY, clock.now, holdMs);
+  const timer = setInterval(() => printer(merge.take(clock.now())), flushMs);
+  const keyOf = ({ unit, machine }: Place): string => `${unit} ${machine.id}`;
+  // A former machine stays followed: it has the last lines before a move, and after a failover it may return with more.
+  const followed = new Set<string>();
+  const followers: Promise<void>[] = [];
+  const add = (places: readonly Place[]): Source[] => {
+    const sources = sourcesOf(places.filter((place) => !followed.has(keyOf(place))));
+    for (const place of places) followed.add(keyOf(place));
+    for (const source of sources)
+      followers.push(followSource(session, source, startOn(source.machine), merge.add));
+    return sources;
+  };
+  const watch = (): Promise<void> =>
+    client.watch(({ units }) => {
+      for (const { machine, units: moved } of add(presentPlaces(unitsNamed([...units.values()], given))))
+        tell(`Following ${moved.map(shortUnitName).join(", ")} on ${callMachine(machine)}`);
+    });
+  try {
+    add(first);
+    await keepFollowing(signal, watch);
+  } finally {
+    clearInterval(timer);
+    session.end();
+    await Promise.all(followers);
+    printer(merge.take(Number.POSITIVE_INFINITY));
+  }
+}
+
+async function showLogs(
+  session: Session,
+  given: readonly string[],
+  lines: number,
+  options: Options,
+): Promise<void> {
+  const { client, clock } = session;
+  const { since = 0, follow } = options;
+  const [sinceUs, startUs] = [Math.round(since * 1000), Math.round(Math.max(since, clock.wall()) * 1000)];
+  const all = (await client.units()).units;
+  expectNamed(all, given);
+  const units = unitsNamed(all, given);
+  const present = presentPlaces(units);
+  const sources = sourcesOf([...present, ...(lines > 0 ? await formerPlaces(client, units, since) : [])]);
+  if (sources.length === 0 && !follow)
+    throw new FlotillaError("unit-not-loaded", `${given.join(", ")} has not run on any machine`, {
+      hint: `run flotillactl why ${given[0]} to see its state`,
+    });
+  // Even without recent lines, the last one tells where the new lines begin on the machine's clock.
+  const recent = await readRecent(session, sources, { lines: Math.max(lines, 1), sinceUs });
+  const merged = [...recent.values()].flat().sort((a, b) => a.timeUs - b.timeUs);
+  const printer = createPrinter(units, options);
+  if (lines > 0) printer(merged.slice(-lines));
+  if (Math.min(lines, merged.length) === LOG_LINES_MAX)
+    tell(`Warning: only the last ${LOG_LINES_MAX} lines are shown`);
+  if (follow) {
+    const startOn = ({ id }: MachineRef): number =>
+      recent.has(id) ? (recent.get(id)?.at(-1)?.timeUs ?? sinceUs - 1) + 1 : startUs;
+    await followUnits(session, given, present, startOn, printer);
+    process.exitCode = exitCodes.interrupted;
+  } else if (recent.size === 0 || present.some(({ machine }) => !recent.has(machine.id)))
+    process.exitCode = exitCodes.failed;
+  else if (merged.length === 0) tell("No output; flotillactl journal also shows the messages of systemd");
+}
+
+async function logs(given: readonly string[], options: Options, command: Command): Promise<void> {
+  if (given.length === 0)
+    throw usageError("no units given", "name a service or a project; flotillactl ps lists them");
+  const { since, json, output, follow = false } = options;
+  const lines = options.tail ?? options.lines ?? (since === undefined ? DEFAULT_LINES : LOG_LINES_MAX);
+  if (output !== undefined) return showJournals(given, { lines, follow, output }, command);
+  try {
+    await showLogs(await openSession(command), given, lines, options);
+  } catch (error) {
+    if (!isLeaderTooOld(error) || since !== undefined || json) throw error;
+    await showJournals(given, { lines, follow, output: "short" }, command);
+  }
+}
+
+function parseLines(text: string): number {
+  const lines = text === "all" ? LOG_LINES_MAX : Number(text.trim() || Number.NaN);
+  if (Number.isInteger(lines) && lines >= 0) return Math.min(lines, LOG_LINES_MAX);
+  throw new InvalidArgumentError("Expected a whole number, or all.");
+}
+
+function parseSince(text: string): number {
+  const atMs = parseMoment(text, Date.now());
+  if (atMs !== undefined) return Math.max(0, atMs);
+  throw new InvalidArgumentError("Expected an ISO 8601 time or a duration (90s, 10m, 2h, 1d).");
+}
+
+export function define(command: Command): void {
+  const ignored = "ignored; accepted for compatibility with fleetctl";
+  command
+    .argument("[unit...]", "units, Compose projects, or quoted glob patterns such as 'app@*'")
+    .option(
+      "-n, --lines <n>",
+      `number of recent lines, or all (default: ${DEFAULT_LINES}, or all with --since)`,
+      parseLines,
+    )
+    .option("--tail <n>", "the same as --lines", parseLines)
+    .option(
+      "--since <when>",
+      "show only lines after a time (2026-01-31T12:00Z) or an age (90s, 10m, 2h, 1d)",
+      parseSince,
+    )
+    .option("-f, --follow", "keep printing new lines, also after a move or a failover")
+    .option("-t, --timestamps", "show the time of each line")
+    .option("--json", "print one JSON object per line")
+    .addOption(
+      new Option("-o, --output <format>", "print the journal instead, as flotillactl journal does").conflicts(
+        ["since", "timestamps", "json"],
+      ),
+    )
+    .option("--sudo", ignored)
+    .option("--ssh-port <port>", ignored)
+    .addHelpText(
+      "after",
+      `
+Merges the lines from the machines of each unit's last ten placements, in the
+order of their clocks. A machine that cannot be reached is named; if a unit is
+placed there now, the exit status is 1.`,
+    )
+    .action(logs);
+}

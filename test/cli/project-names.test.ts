@@ -1,0 +1,94 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { buildClient, runClient } from "./flotillactl.ts";
+import { crash, startProjects } from "./projects.ts";
+
+const client = await buildClient();
+let cluster: Awaited<ReturnType<typeof startProjects>>;
+test.before.each(async () => {
+  cluster = await startProjects();
+});
+test.after.each(() => cluster.stop());
+test.after(() => client.remove());
+const ctl = (line: string) => runClient(client.file, line.split(" "), { endpoint: cluster.endpoint });
+
+/** Command lines whose output must name every container of `shop`, and nothing of the project `shop-two`. */
+const forAllContainers = {
+  start: "--no-block shop",
+  stop: "--no-block shop",
+  restart: "--no-block shop",
+  load: "--no-block shop",
+  unload: "--no-block shop",
+  destroy: "--no-block shop",
+  status: "shop",
+  journal: "shop",
+  logs: "shop",
+  ps: "shop",
+  why: "shop",
+  cat: "shop",
+  history: "--json shop",
+  events: "--unit shop",
+  ready: "--json --unit shop",
+  "list-units": "shop",
+  "list-unit-files": "shop",
+  "rollout status": "--json shop",
+};
+
+for (const [command, rest] of Object.entries(forAllContainers))
+  test(`${command} takes a project's name for all its containers`, async () => {
+    if (command === "load") await ctl("unload shop");
+    const { stdout, stderr } = await ctl(`${command} ${rest}`);
+    for (const name of ["shop-db", "shop-web@1"]) assert.match(stdout, name, stdout + stderr);
+    assert.not.match(stdout, "shop-two");
+  });
+
+/** The project's own unit holds its data and its place, so these commands send that unit's name. */
+const forOwnUnit = {
+  move: "--no-block shop",
+  "backup run": "shop",
+  "backup init": "shop",
+  "backup list": "shop",
+  "backup verify": "shop",
+};
+
+for (const [command, rest] of Object.entries(forOwnUnit))
+  test(`${command} takes a project's name for its group and data`, async () => {
+    const { stderr } = await ctl(`${command} ${rest}`);
+    const changes = cluster.calls.filter((call) => call.startsWith("POST"));
+    assert.match(changes.join("\n"), "shop.service", stderr);
+  });
+
+test("rollout cancel ends every rollout of the project", async () => {
+  const rollouts = ["shop-web@.service", "shop-db.service", "shop-two-app.service"].map((name) => {
+    cluster.routes.set(`DELETE /v1/rollouts/${encodeURIComponent(name)}`, () => ({}));
+    return { name, units: [], status: "updating" };
+  });
+  cluster.routes.set("GET /v1/rollouts", () => ({ rollouts }));
+  const { stdout, stderr } = await ctl("rollout cancel --no-block shop");
+  assert.equal(stdout.match(/shop\S+/g), ["shop-web@.service", "shop-db.service"], stderr);
+});
+
+test("status fails for a container that is between two crashes, but not for a completed job", async () => {
+  assert.is((await ctl("status shop")).exitCode, 0);
+  crash(cluster, "shop-db.service");
+  assert.is((await ctl("status shop")).exitCode, 3);
+});
+
+test("with its suffix, the name selects only the project's own unit for display", async () => {
+  for (const command of ["list-units", "cat", "status", "journal"]) {
+    const { stdout, exitCode } = await ctl(`${command} shop.service`);
+    assert.is(exitCode, 0);
+    assert.not.match(stdout, "shop-db");
+  }
+});
+
+test("a container that the user has unloaded does not fail a command for its project", async () => {
+  await ctl("unload shop-db");
+  for (const line of ["journal shop", "restart --no-block shop"]) {
+    const { stdout, exitCode } = await ctl(line);
+    assert.is(exitCode, 0);
+    assert.not.match(stdout, "shop-db");
+  }
+});
+
+test.run();
