@@ -6,15 +6,14 @@ import type { ClusterState } from "../../core/cluster/state.ts";
 import { hooksOf } from "../../core/feature.ts";
 import type { Clock } from "../../util/clock.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { expectManyBuffers } from "../../util/heap.ts";
 import type { Log } from "../../util/log.ts";
-import { decodeSettings } from "../../util/text-file.ts";
 import { version } from "../../util/version.ts";
 import { idempotencyKey } from "../contract/common.ts";
 import { expiryWarning } from "../contract/expiry.ts";
 import type { Dialect } from "../hooks.ts";
 import { confirmed, type Leading } from "../routes/leading.ts";
 import { viewError } from "../views/error.ts";
+import { BODY_BYTES_MAX, parseJson, readBody, validate } from "./body.ts";
 import { type Caller, callerOf, type Entrance, expectRole, forwardedRoleOf, type Rate } from "./caller.ts";
 import { dialectOf, explain, Refusal } from "./explain.ts";
 import { type Call, createRouter, type Found, json, Reply, type Route, sendReply } from "./route.ts";
@@ -59,8 +58,6 @@ export function createKeyRing() {
   };
 }
 
-/** Longest request body, in bytes: enough for a thousand ordinary unit files. */
-const BODY_BYTES_MAX = 32 * 1024 * 1024;
 /** How often open requests are checked for whether their callers still have access, in milliseconds. */
 const RECHECK_MS = 10_000;
 /** How long a request waits for a leader before it is refused, in milliseconds. */
@@ -128,7 +125,7 @@ export function createRequestHandler(
     if (isStale && found.kind !== "route") throw staleUnsupported();
     const { route, captured } = expectRoute(found, request, url);
     counted.set(response, route);
-    expectRole(caller, route.role);
+    expectAccess(caller, route);
     // Read the body before forwarding, so that the request can be sent again to the next leader, which knows it by its key.
     const raw = await readBody(request, route.method === "GET" ? 0 : BODY_BYTES_MAX);
     if (route.isKeyless) request.headers["idempotency-key"] ??= crypto.randomUUID();
@@ -150,7 +147,7 @@ export function createRequestHandler(
       leading: leading as Leading,
       path: captured,
       query: route.query.parse(Object.fromEntries(url.searchParams)),
-      body: route.body?.parse(parseJson(raw)),
+      body: route.body && validate(route.body, parseJson(raw)),
       request: {
         headers: request.headers,
         contentTypes: request.headersDistinct["content-type"] ?? [],
@@ -231,9 +228,9 @@ async function handle(
 function monitorAccess(): Map<ServerResponse, () => void> {
   const openRequests = new Map<ServerResponse, () => void>();
   setInterval(() => {
-    for (const [response, expectAccess] of openRequests)
+    for (const [response, recheck] of openRequests)
       try {
-        expectAccess();
+        recheck();
       } catch {
         response.destroy();
       }
@@ -255,6 +252,13 @@ function admit(
     if (error instanceof Refusal && error.code !== "rate-limited") anonymousCaller(front, request, entrance);
     throw error;
   }
+}
+
+function expectAccess(caller: Caller, { role, method }: Route): void {
+  expectRole(caller, role);
+  // Even a check that changes nothing would reveal whether a guess at a hidden value is right.
+  if (caller.isAnybody && method !== "GET")
+    throw new FlotillaError("forbidden", "permission denied: a token or a certificate is required");
 }
 
 const isOpen = (found: Found): boolean => found.kind === "route" && found.route.isOpen === true;
@@ -333,30 +337,4 @@ function keyOf({ method }: Route, { headers }: IncomingMessage): string {
     "key-missing",
     "a request that changes state requires an Idempotency-Key header with a UUID",
   );
-}
-
-const noBody = Buffer.alloc(0);
-
-async function readBody(request: IncomingMessage, bytesMax: number): Promise<Buffer> {
-  const { headers } = request;
-  // A request without these headers has no body. Waiting for one costs more than a short read does.
-  if (headers["content-length"] === undefined && headers["transfer-encoding"] === undefined) return noBody;
-  const chunks: Buffer[] = [];
-  let length = 0;
-  for await (const chunk of request) {
-    length += chunk.length;
-    if (length > bytesMax)
-      throw new FlotillaError("body-too-long", `the request body exceeds the limit of ${bytesMax} bytes`);
-    chunks.push(chunk);
-  }
-  if (headers["content-type"] === "application/octet-stream") expectManyBuffers();
-  return Buffer.concat(chunks);
-}
-
-function parseJson(body: Buffer): unknown {
-  try {
-    return JSON.parse(decodeSettings(body, "the request"));
-  } catch (cause) {
-    throw new FlotillaError("body-malformed", "the request body is not valid JSON", { cause });
-  }
 }

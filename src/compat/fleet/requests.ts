@@ -1,13 +1,13 @@
 import { z } from "zod";
 import { desiredState } from "../../api/contract/unit.ts";
 import type { Leading } from "../../api/routes/leading.ts";
+import { parseJson, validate } from "../../api/server/body.ts";
 import type { MetadataChange } from "../../core/cluster/machines.ts";
 import type { Desired } from "../../core/cluster/state.ts";
 import { parseUnitFile } from "../../core/unit/file.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { unitHash } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { decodeSettings } from "../../util/text-file.ts";
 import { fleetUnitRequest, foldKeys } from "./contract.ts";
 import { renderOptions } from "./options.ts";
 import { forgetStop, noteStop } from "./views.ts";
@@ -66,8 +66,9 @@ function expectJson(given: readonly string[]): void {
 }
 
 function readRequest(body: Buffer) {
+  const given = parseJson(body, "unable to decode body");
   try {
-    return fleetUnitRequest.parse(foldKeys(JSON.parse(decodeSettings(body, "the request"))));
+    return validate(fleetUnitRequest, foldKeys(given));
   } catch (cause) {
     throw new FlotillaError("body-malformed", "unable to decode body", { cause });
   }
@@ -98,7 +99,7 @@ const operations = z
  * "patch-invalid", with fleet's words.
  */
 export function readPatch(body: unknown): MetadataChange[] {
-  return operations.parse(body).map(({ op, path, value }) => {
+  return validate(operations, body).map(({ op, path, value }) => {
     if (op !== "add" && op !== "remove" && op !== "replace")
       throw invalid("invalid op: expect add, remove, or replace");
     const [, machine, key] = /^\/([^/]+)\/metadata\/([A-Za-z0-9_.-]+)$/.exec(path) ?? [];

@@ -1,9 +1,9 @@
 import type { Dialect, RouteHooks } from "../../api/hooks.ts";
 import { confirmed } from "../../api/routes/leading.ts";
+import { parseJson } from "../../api/server/body.ts";
 import { jsonText, Reply, type Route, route } from "../../api/server/route.ts";
 import { unitNames } from "../../api/views/unit-cache.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { decodeSettings } from "../../util/text-file.ts";
 import { version } from "../../util/version.ts";
 import * as contract from "./contract.ts";
 import { discovery } from "./discovery.ts";
@@ -173,7 +173,7 @@ const machineRoutes = (prefix: string): Route[] => [
     isKeyless: true,
     answer: "none",
     handle: async ({ leading, request, key }) => {
-      const changes = readPatch(parse(request.raw));
+      const changes = readPatch(parseJson(request.raw, "unable to decode body"));
       if (changes.length > 0) await leading.requests.setMetadata(changes, key);
       return new Reply(204, "", { "Content-Type": "application/json" });
     },
@@ -194,11 +194,3 @@ const routes = fleetPrefixes.flatMap((prefix) => [
 ]);
 
 export const hooks: RouteHooks = { routes, dialect: fleetDialect };
-
-function parse(body: Buffer): unknown {
-  try {
-    return JSON.parse(decodeSettings(body, "the request"));
-  } catch (cause) {
-    throw new FlotillaError("body-malformed", "unable to decode body", { cause });
-  }
-}

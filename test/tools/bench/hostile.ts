@@ -1,5 +1,6 @@
 import { connect, type Socket } from "node:net";
 import { sleep, systemClock } from "../../../src/util/clock.ts";
+import { ask } from "../../api/served.ts";
 import type { Cluster } from "../rig/cluster.ts";
 import type { Machine } from "../rig/rig.ts";
 import { apiSocketOf } from "./site.ts";
@@ -42,6 +43,16 @@ export async function neverRead(cluster: Cluster): Promise<void> {
     socket.write("GET /v1/units?text=1 HTTP/1.1\r\nHost: flotilla\r\n\r\n");
     return socket;
   });
+}
+
+/** Requests of 30 MB, each a list of ten million empty objects. */
+export async function sendCountlessValues(cluster: Cluster): Promise<void> {
+  const socketPath = apiSocketOf(await cluster.leader());
+  const raw = Buffer.from(`{"requests":[],"units":[${"{},".repeat(10_000_000)}{}]}`);
+  for (let n = 0; n < 5; n++) {
+    const { status, text } = await ask({ socketPath }, "POST", "/v1/dry-run", { raw });
+    if (status !== 413) throw new Error(`expected a refusal, but got ${status}: ${text.slice(0, 200)}`);
+  }
 }
 
 /** A machine whose systemd answers each connection with a message of 16 MiB, and is connected to again and again. */

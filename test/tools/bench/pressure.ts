@@ -8,7 +8,7 @@ import { readFor } from "./api.ts";
 import type { Bench } from "./bench.ts";
 import { timed } from "./figure.ts";
 import { applyGroup, destroyGroup, moveGroup } from "./group.ts";
-import { keepSilent, neverRead, talkNonsense } from "./hostile.ts";
+import { keepSilent, neverRead, sendCountlessValues, talkNonsense } from "./hostile.ts";
 import { destroyInstances, destroyTemplate, instanceNames, submitTemplate } from "./instances.ts";
 import { watchRenewals } from "./lease-watch.ts";
 import { allReady, apiSocketOf } from "./site.ts";
@@ -30,6 +30,7 @@ const group: Burdens = {
 const start: Burdens = {
   "1000 units start": (cluster) => cluster.expect("start", ...instanceNames(UNITS)),
 };
+const requests: Burdens = { "five requests with ten million values": sendCountlessValues };
 const all: Burdens = {
   "no load": () => sleep(systemClock, SECONDS * 1_000),
   ...group,
@@ -40,6 +41,7 @@ const all: Burdens = {
     for (const machine of rig.machines) await keepBusy(machine, LOOPS, SECONDS);
     await sleep(systemClock, SECONDS * 1_000);
   },
+  ...requests,
   "300 idle connections": keepSilent,
   "60 clients that never read their answer": neverRead,
   "a machine that answers with 16 MiB": (_cluster, bystander) => talkNonsense(bystander),
@@ -90,4 +92,5 @@ export const pressure = pressureOf(all);
 export const pressures: Readonly<Record<string, Bench>> = {
   "pressure-start": pressureOf(start),
   "pressure-group": pressureOf(group),
+  "pressure-requests": pressureOf(requests),
 };

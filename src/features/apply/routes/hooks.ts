@@ -15,7 +15,7 @@ import { overSsh } from "../../../core/machine/ssh/ssh.ts";
 import { plan } from "../../../core/reconcile/plan.ts";
 import { pushedFilesOf, type Wanted, wantedOn } from "../../../core/reconcile/wanted.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
-import { describeError, FlotillaError } from "../../../util/error.ts";
+import { describeError } from "../../../util/error.ts";
 import { missingArtifacts } from "../../artifacts/requests.ts";
 import { withoutSubnets } from "../../containers/scripts/bridges.ts";
 import { withReplicationKey } from "../../datasets/decisions/replication.ts";
@@ -91,16 +91,9 @@ export const checkRoutes = [
 
 /** Restricts the check to what the caller is allowed to learn. */
 async function admit(
-  {
-    leading,
-    role,
-    isAnybody,
-  }: { readonly leading: Leading; readonly role: Role; readonly isAnybody: boolean },
+  { leading, role }: { readonly leading: Leading; readonly role: Role },
   units: readonly GivenUnit[],
 ): Promise<readonly GivenUnit[]> {
-  // The response would reveal whether a guess at a hidden value is right.
-  if (isAnybody)
-    throw new FlotillaError("forbidden", "permission denied: a token or a certificate is required");
   await confirmed(leading);
   return includes(role, "operate") ? units : units.map(withKnownSecrets(leading));
 }
