@@ -99,6 +99,11 @@ function* logicalLines(text: string): Generator<LogicalLine> {
   let open: LogicalLine | undefined;
   for (const physical of text.match(/[^\r\n]*(?:\r\n|\n|\r)|[^\r\n]+$/g) ?? []) {
     line++;
+    // Most lines stand alone, and a file may have a hundred thousand.
+    if (!open && line > 1 && !physical.includes("\\")) {
+      yield { line, text: physical, content: strip(physical) };
+      continue;
+    }
     const content = physical.replace(/[\r\n]+$/, "").replace(line === 1 ? /^\uFEFF/ : "", "");
     const start: LogicalLine = open ?? { line, text: "", content: "" };
     const joined = { ...start, text: start.text + physical };
@@ -139,6 +144,8 @@ export interface WholeFile extends UnitFile {
   readonly parts: readonly Part[];
   /** The assignments by section, because a parser looks up about a hundred options. */
   readonly sections: ReadonlyMap<string, readonly Assignment[]>;
+  /** The assignments by line, because each of them may draw a warning. */
+  readonly lines: ReadonlyMap<number, Assignment>;
 }
 
 /** @throws FlotillaError as parseUnitFile, for the drop-ins too */
@@ -153,7 +160,8 @@ export function parseWithDropIns(
   let after = 0;
   const add = (part: UnitFile): void => {
     parts.push({ source: part.source, after });
-    for (const entry of part.entries) entries.push({ ...entry, line: entry.line + after });
+    for (const entry of part.entries)
+      entries.push(after === 0 ? entry : { ...entry, line: entry.line + after });
     after = entries.at(-1)?.line ?? after;
     // A value with continuation lines ends further down.
     after += entries.at(-1)?.text.split("\n").length ?? 0;
@@ -161,12 +169,14 @@ export function parseWithDropIns(
   add(parseUnitFile(text, source));
   for (const each of dropInsOf(attachments)) add(parseUnitFile(each.text, placeOfAttachment(name, each)));
   const sections = new Map<string, Assignment[]>();
+  const lines = new Map<number, Assignment>();
   for (const entry of entries) {
     if (entry.kind !== "assignment") continue;
     if (!sections.has(entry.section)) sections.set(entry.section, []);
     sections.get(entry.section)?.push(entry);
+    lines.set(entry.line, entry);
   }
-  return { source, entries, parts, sections };
+  return { source, entries, parts, sections, lines };
 }
 
 /** `file:line` for a continuous line number. */

@@ -45,10 +45,7 @@ export function placeOf(ctx: ParseContext, line: number): string {
 
 export function warn(ctx: ParseContext, line: number, message: string): void {
   // In a template, a value with instance specifiers can only be judged for the instances.
-  const isOpen = ctx.file.entries.some(
-    (entry) => entry.kind === "assignment" && entry.line === line && /%[iInNfjJ]/.test(entry.value),
-  );
-  if (isOpen && ctx.name.isTemplate) return;
+  if (ctx.name.isTemplate && /%[iInNfjJ]/.test(ctx.file.lines.get(line)?.value ?? "")) return;
   ctx.warnings.push({ at: placeOf(ctx, line), message: maskUrlCredentials(message) });
 }
 

@@ -62,8 +62,15 @@ export const TURN_UNITS = 25;
 /** Fewer units fill a turn if they are long. */
 const TURN_CHARACTERS = 64 * 1024;
 
-const lengthOf = (item: unknown): number =>
-  item instanceof Object && "text" in item && typeof item.text === "string" ? item.text.length : 0;
+/** A renewal takes several turns and a round trip. After a unit of this length, it gets the time for them. */
+const LONG_UNIT_CHARACTERS = 2 * TURN_CHARACTERS;
+const LONG_UNIT_PAUSE_MS = 50;
+
+/** The length of a submitted or parsed unit with its drop-ins; 0 for any other item. */
+function lengthOf(item: unknown): number {
+  const { text = "", attachments = [], files = attachments } = item as Partial<GivenUnit & Unit>;
+  return files.reduce((sum, file) => sum + (file.kind === "drop-in" ? file.text.length : 0), text.length);
+}
 
 export async function mapInTurns<Item, Result>(
   items: readonly Item[],
@@ -73,10 +80,13 @@ export async function mapInTurns<Item, Result>(
   const results: Result[] = [];
   let characters = 0;
   for (const item of items) {
-    characters += lengthOf(item);
+    const length = lengthOf(item);
+    characters += length;
     if (results.push(map(item)) % perTurn !== 0 && characters < TURN_CHARACTERS) continue;
     characters = 0;
-    await new Promise(setImmediate);
+    await new Promise((resolve) =>
+      length < LONG_UNIT_CHARACTERS ? setImmediate(resolve) : setTimeout(resolve, LONG_UNIT_PAUSE_MS),
+    );
   }
   return results;
 }
