@@ -1,42 +1,161 @@
+// A template without front matter declares nothing. `--set` gives text, which is converted to the type that the template's use
+// of it implies. Unconverted, `no` would be true in a condition, a loop would visit letters, and 80 + 1 would be 801.
+
+import { parseBoolean } from "../core/unit/values.ts";
 import { FlotillaError } from "../util/error.ts";
-import type { Parameters, Settings, Template } from "./template.ts";
+import { withTimeLimit } from "./sandbox.ts";
+import { parseSyntax } from "./syntax.ts";
+import { isDecimal, readUntyped, type Settings, type Template } from "./template.ts";
+import { findVariables, isVariable, type Origin, type Use, type UseKind, type Variable } from "./uses.ts";
 
-// A template without front matter declares nothing. Its parameters are the settings that it is given, typed by how it uses them.
-
-/** The expressions and statements of a template, without its text and comments. */
-const tagsOf = (text: string): string[] =>
-  [...text.matchAll(/\{#[\s\S]*?#\}|\{[{%]-?([\s\S]*?)-?[}%]\}/g)].flatMap(([, tag]) => tag?.trim() ?? []);
-
-const tagsWith = (tags: readonly string[], name: string): string[] =>
-  tags.filter((tag) => tag.split(/\W+/).includes(name));
-
-/** `--set` gives text. Unconverted, `no` would be true in a condition, and a loop would visit its letters. */
-function typeOf(name: string, value: unknown, uses: readonly string[]): string {
-  const items: readonly unknown[] = [value].flat();
-  const isList = Array.isArray(value) || uses.some((tag) => new RegExp(`^for .* in ${name}$`).test(tag));
-  const isCondition = uses.every((tag) => new RegExp(`^(if|elif) +(not +)?${name}$`).test(tag));
-  const [first] = items;
-  const isBoolean = typeof first === "boolean" || (isCondition && !isList && typeof first === "string");
-  return `${isBoolean ? "boolean" : typeof first === "number" ? "integer" : "string"}${isList ? "[]" : ""}`;
+export function variablesOf({ text, source }: Template): ReadonlyMap<string, Variable> {
+  const { root } = parseSyntax(text, source);
+  return withTimeLimit(() => findVariables(root));
 }
 
-/** @throws FlotillaError `template-parameter-unknown` for a setting that the template does not use */
-export function inferParameters({ text, source }: Template, settings: Settings): Parameters {
-  const tags = tagsOf(text);
-  const unknown = Object.keys(settings).filter((name) => tagsWith(tags, name).length === 0);
+export const namesUsedAs = (template: Template, kind: UseKind): string[] =>
+  [...variablesOf(template)].flatMap(([name, variable]) => (usesAs(variable, kind).length > 0 ? name : []));
+
+const usesAs = ({ uses }: Variable, ...kinds: readonly UseKind[]): Use[] =>
+  uses.filter(({ kind }) => kinds.includes(kind));
+
+interface Context {
+  readonly name: string;
+  readonly source: string;
+  readonly warnings: string[];
+  /** The unconverted value of each variable. */
+  readonly given: ReadonlyMap<Variable | undefined, unknown>;
+}
+
+/** @throws FlotillaError `template-parameter-unknown`, `template-parameter-invalid` */
+export function inferValues(
+  template: Template,
+  settings: Settings,
+): { values: Settings; warnings: string[] } {
+  const { text, source } = template;
+  const variables = variablesOf(template);
+  const unused = Object.keys(settings).filter((name) => !variables.has(name));
+  // Release 0.7.0 accepted any word that occurs in a tag.
+  const words = parseSyntax(text, source).tokens.filter(({ type }) => type === "symbol" || type === "string");
+  const unknown = unused.filter((name) => !words.some(({ value }) => value.split(/\W+/).includes(name)));
   if (unknown.length > 0)
     throw new FlotillaError("template-parameter-unknown", `unknown parameter: ${unknown.join(", ")}`, {
       at: source,
       hint: "the template uses no variable of that name",
     });
-  return Object.fromEntries(
-    Object.entries(settings).map(([name, value]) => [
-      name,
-      { type: typeOf(name, value, tagsWith(tags, name)), meaning: name },
-    ]),
+  const warnings = unused.map(
+    (name) => `${name} has no effect: the template reads no parameter of that name`,
   );
+  const given = new Map<Variable | undefined, unknown>();
+  for (const [name, variable] of variables)
+    given.set(variable, settings[name]).set(variable.item, [settings[name]].flat()[0]);
+  const values = Object.entries(settings).map(([name, input]) => [
+    name,
+    convert(readUntyped(name, input, source), variables.get(name), { name, source, warnings, given }),
+  ]);
+  return { values: Object.fromEntries(values), warnings };
 }
 
-/** The variables that need no value, because the template gives them a default or tests whether they are defined. */
-export const optionalVariables = ({ text }: Template): string[] =>
-  tagsOf(text).flatMap((tag) => tag.match(/\b\w+(?= *\| *(default|d)\(| is (not )?(un)?defined\b)/g) ?? []);
+const invalid = ({ name, source }: Context, { line }: Use, problem: string, hint: string): FlotillaError =>
+  new FlotillaError("template-parameter-invalid", `${name}${problem}`, { at: `${source}:${line}`, hint });
+
+const conflict = (context: Context, type: string, use: Use, other: Use, remedy: string): FlotillaError =>
+  invalid(
+    context,
+    use,
+    ` is used as ${type} on line ${use.line}, and as text on line ${other.line}`,
+    `${remedy}, or declare the type of ${context.name} in the front matter`,
+  );
+
+function convert(value: unknown, variable: Variable | undefined, context: Context): unknown {
+  if (variable === undefined) return value;
+  const [table] = usesAs(variable, "table");
+  const [list] = usesAs(variable, "list");
+  const isExamined = usesAs(variable, "typeTest").length > 0;
+  const isEmpty = !value && usesAs(variable, "flag", "test", "optional").length > 0;
+  if (table && !isExamined && !isEmpty && [value].flat().some((item) => typeof item !== "object"))
+    throw invalid(context, table, " is used as a table", `define [${context.name}] in a file for --values`);
+  if (Array.isArray(value)) return value.map((item) => convert(item, variable.item, context));
+  if (typeof value === "object") return value;
+  const text = usesAs(variable, "text").find(({ operator }) => operator === "");
+  if (list && !(isExamined && (text || list.guards.includes(variable)))) {
+    if (text)
+      throw conflict(context, "a list", list, text, `write ${context.name} | join(" ") where text is meant`);
+    // `--set name=` is the only way to give an empty list.
+    return isEmpty ? "" : [convert(value, variable.item, context)];
+  }
+  if (typeof value !== "string") return value;
+  const [sequence] = usesAs(variable, "sequence");
+  if (sequence && value !== "" && usesAs(variable, "print", "text").length === 0)
+    context.warnings.push(
+      `line ${sequence.line} treats ${context.name} as text, not as a list of one item; add the filter default([]) for a list, or string for text`,
+    );
+  return asNumber(value, variable, context) ?? asCondition(value, variable, context) ?? value;
+}
+
+const isEquality = (operator: string): boolean => /^([=!]=|in$)/.test(operator);
+const isCanonical = (text: string): boolean => String(Number(text)) === text;
+
+function asNumber(value: string, variable: Variable, context: Context): number | undefined {
+  const isNumber = (origin: Origin): boolean =>
+    isVariable(origin) ? isDecimal(String(context.given.get(origin) ?? 0)) : origin === "number";
+  const arithmetic = usesAs(variable, "arithmetic");
+  const related = usesAs(variable, "number").filter(({ others }) => others.every(isNumber));
+  const [use] = [...arithmetic, ...related];
+  if (!use) return undefined;
+  const [text] = usesAs(variable, "text", "sequence").filter(({ operator }) => !/^[=!]=$/.test(operator));
+  if (!isDecimal(value)) {
+    const certain = arithmetic.find(({ guards }) => guards.length === 0);
+    if (certain && Number.isNaN(Number(value)))
+      throw invalid(context, certain, `=${JSON.stringify(value)} is not a number`, "specify a number");
+    const isExpected = usesAs(variable, "flag", "test", "text").length > 0;
+    if (!isExpected && (use.kind === "arithmetic" || use.others.includes("number")))
+      context.warnings.push(`${context.name} is not a number, so line ${use.line} treats it as text`);
+    return undefined;
+  }
+  // As numbers, 0755 and 1.10 would be printed differently, and would equal 755 and 1.1.
+  const spelt = variable.uses.find(({ kind, operator }) => kind === "print" || isEquality(operator));
+  const other = text ?? (isCanonical(value) ? undefined : spelt);
+  const isBesideSpelling = related.some(
+    ({ operator, others }) =>
+      isEquality(operator) &&
+      others.filter(isVariable).some((one) => !isCanonical(String(context.given.get(one) ?? 0))),
+  );
+  if (!other) return isBesideSpelling ? undefined : Number(value);
+  // All other operators convert text themselves.
+  const sum = related.find(({ operator, others }) => operator === "+" && others.length > 0);
+  if (sum)
+    throw conflict(context, "a number", sum, other, `write (${context.name} | float) to add, or ~ to join`);
+  return undefined;
+}
+
+function asCondition(value: string, variable: Variable, context: Context): boolean | number | undefined {
+  const { name, warnings } = context;
+  const [test] = usesAs(variable, "flag", "test");
+  if (!test || value === "") return undefined;
+  const truth = parseBoolean(value);
+  const texts = usesAs(variable, "print", "text", "sequence", "number");
+  if (texts.length === 0) {
+    if (truth !== undefined) return truth;
+    if (variable.uses.every(({ kind }) => kind === "flag"))
+      throw invalid(context, test, `=${JSON.stringify(value)} is not of type boolean`, "specify yes or no");
+    warnings.push(`${name} is neither yes nor no, and counts as true on line ${test.line}`);
+  }
+  const isOnlyPrinted = texts.every(({ kind }) => kind === "print");
+  const isCompared = test.others.includes("boolean");
+  if (truth === undefined || (truth && !isCompared)) return undefined;
+  // `{% if restart %}Restart={{ restart }}{% endif %}` asks whether there is a value, and so does a test beside `== "no"`.
+  const other = texts.find(
+    ({ guards, others }) => isCompared || (!guards.includes(variable) && !others.length),
+  );
+  if (!other || usesAs(variable, "selected").length > 0) {
+    if (isOnlyPrinted)
+      warnings.push(
+        `${name}=${value} counts as true on line ${test.line}, because the template also prints it; only an empty value is false (write {% if ${name} != "" %} if that is intended)`,
+      );
+    return undefined;
+  }
+  // These spellings are printed unchanged.
+  if (isOnlyPrinted && /^(true|false|0|1)$/.test(value)) return JSON.parse(value);
+  throw conflict(context, "a condition", test, other, `print it with {{ "yes" if ${name} else "no" }}`);
+}

@@ -4,9 +4,11 @@ import { parseUnit } from "../core/unit/unit.ts";
 import { hasPrimaryHook } from "../features/replica-sets/options.ts";
 import { FlotillaError } from "../util/error.ts";
 import { dataProgramOf, filters } from "./filter.ts";
-import { inferParameters, optionalVariables } from "./plain.ts";
-import { bounded, compileRestricted, withTimeLimit } from "./sandbox.ts";
-import { resolveParameters, type Settings, type Template, type Value } from "./template.ts";
+import { renderKeepingLines } from "./line-breaks.ts";
+import { inferValues, namesUsedAs } from "./plain.ts";
+import { bounded, compileRestricted, standardFunctions, withTimeLimit } from "./sandbox.ts";
+import { parseSyntax, whitespaceOptions } from "./syntax.ts";
+import { resolveParameters, type Settings, type Template, textsIn, withEarlierCommands } from "./template.ts";
 
 export interface RenderedUnit {
   readonly name: string;
@@ -14,7 +16,8 @@ export interface RenderedUnit {
 }
 
 /**
- * Renders a template with these settings into a valid unit. With `release` it embeds the scripts of that release.
+ * Renders a template with these settings into a valid unit. With `release` it embeds the scripts of that release, and
+ * joins lines and drops backslashes as releases up to 0.7.0 did, so that their units are recognized.
  * @throws FlotillaError of the parameters, or of the rendered unit; `template-variable-undefined` or `template-render`, with
  *   the template's file and line if nunjucks tells them
  */
@@ -23,58 +26,66 @@ export function renderTemplate(
   settings: Settings,
   release?: ReleasedFiles,
 ): RenderedUnit {
-  const parameters = template.isPlain ? inferParameters(template, settings) : template.parameters;
-  const values = resolveParameters(parameters, settings, template.source);
-  const name = renderText(template.unit, values, template);
-  const text = renderText(template.text, values, template, release);
-  parseUnit(name, text, `${name} (from ${template.source})`);
+  const { parameters, source } = template;
+  const values = template.isPlain
+    ? inferValues(template, settings).values
+    : resolveParameters(parameters, release ? withEarlierCommands(parameters, settings) : settings, source);
+  const syntax = parseSyntax(template.text, source);
+  const render = (text: string): string => renderText(text, values, template, release);
+  const name = render(template.unit);
+  const text = release ? render(template.text) : renderKeepingLines(template.text, syntax, render);
+  parseUnit(name, text, `${name} (from ${source})`);
   return { name, text };
 }
 
-function renderText(
-  text: string,
-  values: Readonly<Record<string, Value>>,
-  template: Template,
-  release?: ReleasedFiles,
-): string {
+function renderText(text: string, values: Settings, template: Template, release?: ReleasedFiles): string {
   const { source } = template;
   // Without loaders it cannot include files of the current directory.
   const environment = new nunjucks.Environment([], {
     autoescape: false,
     throwOnUndefined: true,
-    trimBlocks: true,
-    lstripBlocks: true,
+    ...whitespaceOptions,
   });
   for (const [name, filter] of Object.entries(filters)) environment.addFilter(name, filter);
   if (release) environment.addFilter("dataProgram", dataProgramOf(release));
   // nunjucks looks among its globals for every name that is neither a parameter nor a variable of the template, and
   // throwOnUndefined alone would accept `{% if typo %}`.
   let undefinedName: string | undefined;
-  const optional = template.isPlain ? optionalVariables(template) : [];
+  const optional = template.isPlain ? namesUsedAs(template, "optional") : [];
+  const functions = standardFunctions(environment);
   const noGlobals: ProxyHandler<object> = {
     has: () => true,
     get: (_, name) => {
       if (optional.includes(String(name))) return undefined;
+      if (functions.has(String(name)) && new RegExp(`\\b${String(name)}\\s*\\(`).test(text))
+        return functions.get(String(name));
       undefinedName = String(name);
       throw new Error("undefined");
     },
   };
   Object.defineProperty(environment, "globals", { value: new Proxy({}, noGlobals) });
   try {
-    const onOutput = (output: unknown) => refuseContinuation(output, values);
+    const onOutput = (output: unknown): void => {
+      if (String(output).includes("[object Object]"))
+        throw new Error(
+          "a table cannot be printed; print one of its keys, or use {% for key, value in TABLE %}",
+        );
+      refuseContinuation(output, values);
+    };
     // Methods such as push change a list in place.
     const render = () =>
       compileRestricted(text, environment, source, onOutput).render(structuredClone(values));
     return bounded(withTimeLimit(render));
   } catch (error) {
-    throw undefinedName === undefined
-      ? renderError(error, source)
-      : undefinedError(undefinedName, text, template);
+    throw undefinedName === undefined ? renderError(error, source) : undefinedError(undefinedName, template);
   }
 }
 
-function undefinedError(name: string, text: string, { source, isPlain }: Template): FlotillaError {
-  const line = text.split("\n").findIndex((one) => one.includes("{") && one.includes(name)) + 1;
+function undefinedError(name: string, { text, source, isPlain }: Template): FlotillaError {
+  const token = parseSyntax(text, source).tokens.find(
+    ({ type, value }) => type === "symbol" && value === name,
+  );
+  const line = token ? text.slice(0, token.start).split("\n").length : 0;
   const message = isPlain ? `${name} has no value` : `${name} is not a parameter of the template`;
   return new FlotillaError("template-variable-undefined", message, {
     at: line > 0 ? `${source}:${line}` : source,
@@ -84,6 +95,11 @@ function undefinedError(name: string, text: string, { source, isPlain }: Templat
   });
 }
 
+const hints: Readonly<Record<string, string>> = {
+  "template not found": "a template cannot include, import or extend a file; use a macro",
+  "null or undefined": "check that the key or item exists; tables come from a file for --values",
+};
+
 /** nunjucks writes `(path) [Line 1, Column 2]\n  message`. Lines of errors while rendering count from 0. */
 function renderError(error: unknown, source: string): FlotillaError {
   const [first = "", ...rest] = (error instanceof Error ? error.message : String(error)).split("\n");
@@ -92,14 +108,15 @@ function renderError(error: unknown, source: string): FlotillaError {
   const line = /\[Line (\d+)/.exec(first)?.[1];
   return new FlotillaError("template-render", message.replace(/^(Flotilla)?Error: /, ""), {
     at: line === undefined ? source : `${source}:${Number(line) + (isThrown ? 1 : 0)}`,
+    hint: Object.entries(hints).find(([part]) => message.includes(part))?.[1],
   });
 }
 
 /** A parameter that is printed unquoted and ends in a backslash would continue the line, and swallow the next option. */
-function refuseContinuation(output: unknown, values: Readonly<Record<string, Value>>): void {
+function refuseContinuation(output: unknown, values: Settings): void {
   const continues = (value: unknown): boolean => /(?<!\\)(\\\\)*\\\s*$/.test(String(value));
   if (!continues(output)) return;
-  const name = Object.keys(values).find((one) => [values[one]].flat().some(continues));
+  const name = Object.keys(values).find((one) => textsIn(values[one]).some(continues));
   if (name !== undefined) throw new Error(`parameter ${name} must not end in a backslash`);
 }
 
@@ -115,21 +132,6 @@ export const exampleSettings = ({ parameters }: Template): Settings =>
 export const needsCluster = ({ files, text }: Template): boolean =>
   files.length > 0 || hasPrimaryHook(text) || /^(Upstream|Proxy)=/m.test(text);
 
-/** The shell commands of the example, for plain systemd. Throws the errors of `renderTemplate`. */
-export function exampleCommands(template: Template): readonly string[] {
-  const settings = exampleSettings(template);
-  const sets = Object.entries(settings).flatMap(([name, value]) =>
-    [value].flat().map((one) => `--set ${shellWord(`${name}=${String(one)}`)}`),
-  );
-  return [
-    ["flotillactl render", template.name, ...sets, "--verify -o /etc/systemd/system"].join(" "),
-    `systemctl daemon-reload && systemctl start ${shellWord(exampleUnit(template))}`,
-  ];
-}
-
 /** The unit that the example starts; for a template unit, instance 1. Throws the errors of `renderTemplate`. */
 export const exampleUnit = (template: Template): string =>
   renderTemplate(template, exampleSettings(template)).name.replace("@.", "@1.");
-
-const shellWord = (text: string): string =>
-  /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;

@@ -65,6 +65,18 @@ function growthOf(name: string, [input, first, second]: readonly unknown[]): num
   }
 }
 
+/** The functions that nunjucks gives to every template, within the limits. */
+export function standardFunctions(environment: nunjucks.Environment): ReadonlyMap<string, Callable> {
+  const [range, cycler, joiner] = ["range", "cycler", "joiner"].map((name) => environment.getGlobal(name));
+  const boundedRange: Callable = (...args) => {
+    const numbers = args.map(Number);
+    const [start = 0, stop = 0, step] = numbers;
+    expectIterations(Math.abs((stop - start) / (step || 1)));
+    return range(...numbers);
+  };
+  return new Map(Object.entries({ range: boundedRange, cycler, joiner }));
+}
+
 const context = createContext({});
 const script = new Script("work()");
 
@@ -106,7 +118,8 @@ function lookUp(target: unknown, key: unknown): unknown {
   if (target === null || target === undefined || typeof target === "function") return undefined;
   const name = String(key);
   const holder = Object(target);
-  if (Object.hasOwn(holder, name)) return holder[name];
+  if (Object.hasOwn(holder, name))
+    return typeof holder[name] === "function" ? holder[name].bind(holder) : holder[name];
   const isStandard = name === "hasOwnProperty" || prototypes.some((one) => Object.hasOwn(one, name));
   return isStandard && name !== "constructor" && typeof holder[name] === "function"
     ? (...args: unknown[]) => boundedCall(name, [target, ...args], () => holder[name](...args))

@@ -3,13 +3,18 @@ import { drbdWarnings } from "../compat/drbd.ts";
 import { readReleases } from "../compat/released-templates.ts";
 import { sharedKeyWarnings } from "../compat/shared-key.ts";
 import { FlotillaError } from "../util/error.ts";
+import { mostSimilar } from "../util/similar.ts";
 import { readSettings } from "../util/text-file.ts";
 import { parseToml } from "../util/toml.ts";
 import { findTemplate, isShippedFile, readShipped } from "./find.ts";
+import { inferValues, variablesOf } from "./plain.ts";
 import { type RenderedUnit, renderTemplate } from "./render.ts";
-import { parseTemplate, type Settings, splitWarnings, type Template } from "./template.ts";
+import { isTable, parseTemplate, type Settings, splitWarnings, type Template } from "./template.ts";
+import { escapingWarnings, literalWarnings } from "./warnings.ts";
 
-interface Rendering extends RenderedUnit {
+export interface Rendering extends RenderedUnit {
+  /** The template, if it comes with Flotilla. */
+  readonly shipped: Template | undefined;
   /** The paths of the files that belong beside the unit. */
   readonly files: readonly string[];
   readonly warnings: readonly string[];
@@ -19,52 +24,87 @@ interface Rendering extends RenderedUnit {
 
 /**
  * The unit for a template on the command line: `redis.service.njk`, `--set port=6380`, `--values values.toml`. A --set wins
- * over the file; several for one name make a list.
+ * over the files, and a later file over an earlier one. Several --set for one name make a list.
  * @throws FlotillaError for every mistake in one of them
  */
 export async function renderArgument(
   argument: string,
   sets: readonly string[] | Settings,
-  valuesFile?: string,
+  valuesFiles: string | readonly string[] = [],
 ): Promise<Rendering> {
   const template = await findTemplate(argument);
-  const values = valuesFile === undefined ? {} : await valuesFor(template, valuesFile);
-  const files = template.files.map((name) => join(dirname(template.source), name));
+  const isShipped = await isShippedFile(`templates/${template.name}.njk`, template.text);
+  const layers = await Promise.all([valuesFiles].flat().map((file) => readLayer(template, file)));
   const set = Array.isArray(sets) ? parseSets(sets) : (sets as Settings);
-  const settings = { ...values, ...set };
+  const settings = [...layers.map(({ values }) => values), set].reduce(merge);
   const rendered = renderTemplate(template, settings);
   return {
     ...rendered,
-    files,
+    shipped: isShipped ? template : undefined,
+    files: template.files.map((name) => join(dirname(template.source), name)),
     warnings: [
+      ...layers.flatMap(({ warnings }) => warnings),
+      ...(template.isPlain ? inferValues(template, settings).warnings : []),
+      ...(isShipped ? [] : escapingWarnings(template, settings, rendered.text)),
+      ...(isShipped && template.name === "instance@.service" ? literalWarnings(rendered.text) : []),
       ...splitWarnings(template.parameters, settings),
       ...sharedKeyWarnings(rendered.text),
       ...drbdWarnings(rendered.text),
     ],
-    earlier: () => renderEarlier(template, set, values, valuesFile),
+    earlier: () => renderEarlier(template, isShipped, layers, set),
   };
 }
 
-/** Renders with each release's version of the shipped template and hook. The user's own files are used as they are now. */
+/** Tables are merged key by key. Any other value is replaced. */
+const merge = (base: Settings, overrides: Settings): Settings =>
+  Object.fromEntries(
+    Object.entries({ ...base, ...overrides }).map(([name, value]) => {
+      const [before, after] = [base[name], overrides[name]];
+      return [name, isTable(before) && isTable(after) ? merge(before, after) : value];
+    }),
+  );
+
+/** What one values file contributes. */
+interface Layer {
+  readonly values: Settings;
+  /** Its path in a release, if it is a shipped hook. */
+  readonly hook?: string;
+  readonly warnings: readonly string[];
+}
+
+/** A file may serve several templates, so keys that this one lacks are left out. A hook is for one template only. */
+async function readLayer(template: Template, file: string): Promise<Layer> {
+  const values = await valuesFor(template, file);
+  const hook = `templates/hooks/${basename(file)}`;
+  if (await isShippedFile(hook, (await readShipped(file)) ?? readSettings(file)))
+    return { values, hook, warnings: [] };
+  const known = template.isPlain ? [...variablesOf(template).keys()] : Object.keys(template.parameters);
+  const unset = known.filter((name) => !Object.hasOwn(values, name));
+  const used = Object.entries(values).filter(([name]) => known.includes(name));
+  const warnings = Object.keys(values)
+    .filter((name) => !known.includes(name))
+    .flatMap((name) => {
+      const meant = mostSimilar(name.toLowerCase(), unset);
+      if (meant === undefined && used.length > 0) return [];
+      return `the template does not use ${name} from ${file}${meant ? `; did you mean ${meant}?` : ""}`;
+    });
+  return { values: Object.fromEntries(used), warnings };
+}
+
+/** Renders with each release's version of the shipped template and hooks. The user's own files are used as they are now. */
 async function renderEarlier(
   template: Template,
+  isShipped: boolean,
+  layers: readonly Layer[],
   set: Settings,
-  values: Settings,
-  valuesFile = "",
 ): Promise<string[]> {
-  const isShipped = await isShippedFile(`templates/${template.name}.njk`, template.text);
-  const hook = `templates/hooks/${basename(valuesFile)}`;
-  const isHook =
-    valuesFile.endsWith(".toml") &&
-    (await isShippedFile(hook, (await readShipped(valuesFile)) ?? readSettings(valuesFile)));
   return (await readReleases()).flatMap((release) => {
     const text = isShipped ? release[`templates/${template.name}.njk`] : template.text;
-    const hookText = release[hook];
-    if (text === undefined || (isHook && hookText === undefined)) return [];
+    if (text === undefined || layers.some(({ hook }) => hook && release[hook] === undefined)) return [];
     const earlier = parseTemplate(template.source, text);
+    const values = layers.map(({ hook, values }) => (hook ? parseToml(release[hook] ?? "") : values));
     try {
-      return renderTemplate(earlier, { ...(isHook ? parseToml(hookText ?? "") : values), ...set }, release)
-        .text;
+      return renderTemplate(earlier, [...values, set].reduce(merge), release).text;
     } catch (error) {
       // A release that refuses these parameters cannot have rendered the unit.
       if (error instanceof FlotillaError) return [];
@@ -102,7 +142,7 @@ async function readValues(file: string): Promise<Settings> {
   try {
     const text = (await readShipped(file)) ?? readSettings(file);
     const content: unknown = /\.json$/i.test(file) ? JSON.parse(text) : parseToml(text);
-    if (typeof content === "object" && content !== null && !Array.isArray(content)) return { ...content };
+    if (isTable(content)) return { ...content };
   } catch (cause) {
     if (cause instanceof FlotillaError) throw cause;
     throw new FlotillaError("template-values-unreadable", `cannot read values from ${file}`, { cause });

@@ -9,7 +9,6 @@ import { FlotillaError } from "../util/error.ts";
 import { parseToml } from "../util/toml.ts";
 
 type Scalar = string | number | boolean;
-export type Value = Scalar | readonly Scalar[];
 /** Given settings: text from a command line, or any value of a TOML or JSON file. */
 export type Settings = Readonly<Record<string, unknown>>;
 
@@ -20,6 +19,8 @@ const readFileName = (input: unknown): string | undefined =>
 /** The name of both a database and a role in PostgreSQL, unless PostgreSQL or the cluster reserves it. */
 const DATABASE_NAME = /^(?!(postgres|template[01]|public|none)$|pg_|flotilla_)[a-z][a-z0-9_-]{0,62}$/;
 
+export const isDecimal = (text: string): boolean => /^-?\d+(\.\d+)?$/.test(text);
+
 /** How to read each type; undefined: the input is of another type. `[]` after a type makes a list. */
 const readers: Readonly<Record<string, (input: unknown) => Scalar | undefined>> = {
   string: (input) => (isLine(input) ? input : undefined),
@@ -27,6 +28,7 @@ const readers: Readonly<Record<string, (input: unknown) => Scalar | undefined>> 
     const number = isLine(input) && /^-?\d+$/.test(input) ? Number(input) : input;
     return typeof number === "number" && Number.isSafeInteger(number) ? number : undefined;
   },
+  number: (input) => (isDecimal(String(input)) && !Array.isArray(input) ? Number(input) : undefined),
   boolean: (input) => (typeof input === "string" ? parseBoolean(input) : onlyBoolean(input)),
   path: (input) => (isLine(input) ? normalizePath(input) : undefined),
   word: (input) => matching(input, /^[\w@+=:,./-]*$/),
@@ -39,17 +41,26 @@ const readers: Readonly<Record<string, (input: unknown) => Scalar | undefined>> 
 
 /** The words of a command line: a list, or one text that is split as in systemd and shells. */
 const COMMAND = "command";
+const TABLE = "table";
 
 /** One parameter in a template's front matter. */
 const parameterSchema = z.strictObject({
   type: z
     .string()
     .refine(
-      (type) => type === COMMAND || Object.hasOwn(readers, type.replace(/\[\]$/, "")),
-      `must be one of ${Object.keys(readers).join(", ")} (append [] for a list), or ${COMMAND}`,
+      (type) => type === COMMAND || type === TABLE || Object.hasOwn(readers, type.replace(/\[\]$/, "")),
+      `must be one of ${Object.keys(readers).join(", ")} (append [] for a list), ${TABLE} or ${COMMAND}`,
     ),
   /** Absent: the parameter must be given. */
-  default: z.union([z.string(), z.number(), z.boolean(), z.array(z.string())]).optional(),
+  default: z
+    .union([
+      z.string(),
+      z.number(),
+      z.boolean(),
+      z.array(z.union([z.string(), z.number()])),
+      z.record(z.string(), z.unknown()),
+    ])
+    .optional(),
   /** Its value in the template's documented example; absent: the default. */
   example: z.union([z.string(), z.array(z.string())]).optional(),
   meaning: z.string(),
@@ -61,11 +72,7 @@ export type Parameters = Readonly<Record<string, Parameter>>;
  * A checked value of the right type for every parameter. `at` is the template, for messages.
  * @throws FlotillaError `template-parameter-unknown`, `template-parameter-missing`, `template-parameter-invalid`
  */
-export function resolveParameters(
-  parameters: Parameters,
-  given: Settings,
-  at: string,
-): Record<string, Value> {
+export function resolveParameters(parameters: Parameters, given: Settings, at: string): Settings {
   const names = Object.keys(parameters);
   const unknown = Object.keys(given).filter((name) => !names.includes(name));
   if (unknown.length > 0)
@@ -103,13 +110,54 @@ export const mayBeOnePath = (line: string): boolean =>
 export const splitWarnings = (parameters: Parameters, given: Settings): string[] =>
   Object.entries(given).flatMap(([name, input]) =>
     parameters[name]?.type === COMMAND && isLine(input) && mayBeOnePath(input)
-      ? `${name}=${input} is split into ${JSON.stringify(splitWords(input, "drop"))}; put the path in double quotes if it contains spaces`
+      ? `${name}=${input} is split into ${JSON.stringify(splitCommand(input))}; put the path in double quotes if it contains spaces`
       : [],
   );
 
-function readValue(name: string, type: string, input: unknown, at: string): Value {
+/** A backslash escapes a quote, a space, a backslash or a lone semicolon. Any other is kept, as in `example\.com`. */
+const splitCommand = (line: string): string[] | undefined =>
+  splitWords(
+    line.replace(/(\\[\\"' ]|(?<!\S)\\;(?!\S))|\\/g, (_, escaped?: string) => escaped ?? "\\\\"),
+    "drop",
+  );
+
+/** Splits the commands as releases up to 0.7.0 did, which dropped every backslash. */
+export const withEarlierCommands = (parameters: Parameters, given: Settings): Settings =>
+  Object.fromEntries(
+    Object.entries(given).map(([name, input]) => [
+      name,
+      parameters[name]?.type === COMMAND && isLine(input) ? splitWords(input, "drop") : input,
+    ]),
+  );
+
+export const isTable = (input: unknown): input is Settings =>
+  typeof input === "object" && input !== null && !Array.isArray(input) && !(input instanceof Date);
+
+/** All strings in a value, including the keys of tables. */
+export function textsIn(input: unknown): string[] {
+  if (typeof input === "string") return [input];
+  if (isTable(input)) return textsIn(Object.entries(input));
+  return Array.isArray(input) ? input.flatMap(textsIn) : [];
+}
+
+/** Accepts any value whose strings are single lines. @throws FlotillaError `template-parameter-invalid` */
+export function readUntyped(name: string, input: unknown, at: string): unknown {
+  if (typeof input === "string") return readValue(name, "string", input, at);
+  if (input instanceof Date) return input.toISOString();
+  if (Array.isArray(input)) return input.map((item) => readUntyped(name, item, at));
+  if (!isTable(input)) return input;
+  return Object.fromEntries(
+    Object.entries(input).map(([key, item]) => [
+      readUntyped(name, key, at),
+      readUntyped(`${name}.${key}`, item, at),
+    ]),
+  );
+}
+
+function readValue(name: string, type: string, input: unknown, at: string): unknown {
+  if (type === TABLE && isTable(input)) return readUntyped(name, input, at);
   if (type === COMMAND) {
-    const words = isLine(input) ? splitWords(input, "drop") : input;
+    const words = isLine(input) ? splitCommand(input) : input;
     return readValue(name, "string[]", words ?? null, at);
   }
   const isList = type.endsWith("[]");
@@ -134,6 +182,8 @@ function readValue(name: string, type: string, input: unknown, at: string): Valu
 const hints: Readonly<Record<string, string>> = {
   string: "specify a single line, and set the parameter only once",
   integer: "specify an integer",
+  number: "specify a number, such as 2 or 0.5",
+  table: "define the table in a file for --values",
   boolean: "specify yes or no",
   path: "specify an absolute path without .. components",
   word: "use only letters, digits and _ @ + = : , . / -",

@@ -1,5 +1,13 @@
 import "../features.ts";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Command } from "commander";
@@ -104,6 +112,74 @@ test("--diff shows, writes nothing, and exits with 1 if anything would change", 
   assert.is((await run("render", "redis.service", "--diff")).error?.code, "usage");
 });
 
+test("-o keeps the mode, reports a mask, and refuses an empty unit", async ({ directory }) => {
+  const [template, file] = [join(directory, "a.service.njk"), join(directory, "a.service")];
+  writeFileSync(template, "{% if on %}\n[Service]\nExecStart=/bin/a\n{% endif %}\n");
+  const render = (on) => run("render", template, "--set", `on=${on}`, "-o", directory);
+  writeFileSync(file, "old", { mode: 0o640 });
+  assert.match((await render("no")).error?.message, "is empty");
+  assert.is(readFileSync(file, "utf8"), "old");
+  await render("yes");
+  assert.is(statSync(file).mode & 0o777, 0o640);
+  rmSync(file);
+  symlinkSync("/dev/null", file);
+  assert.match((await render("yes")).out, "is masked");
+});
+
+test("misspelt sections and options draw warnings", async ({ directory }) => {
+  writeFileSync(join(directory, "a.service.njk"), "[X-Flotila]\n[X-fleet]\n[X-Fleet]\nGlobl=true\n");
+  const { out } = await run("render", join(directory, "a.service.njk"));
+  assert.match(out, /line 1: \[X-Flotila\] is ignored.*line 2: .*line 4: .*"Globl"/s);
+});
+
+test("only a unit for plain systemd can be enabled, and it warns of cluster settings", async ({
+  directory,
+}) => {
+  const system = join(directory, "systemd/system");
+  const redis = ["render", "redis.service", "--set", "local=yes"];
+  assert.not.match((await run(...redis, "-o", system)).out, "Warning");
+  assert.match(
+    readFileSync(join(system, "app-redis.service"), "utf8"),
+    "[Install]\nWantedBy=multi-user.target\n",
+  );
+  assert.match(
+    (await run(...redis, "--set", "backup=/b", "-o", system)).out,
+    /only a cluster acts on .*DataBackup=/,
+  );
+  assert.not.match((await run(...redis, "--set", "backup=/b")).out, /Install|only a cluster/);
+  assert.match(
+    (await run("render", "postgresql.service", "--set", "password=p", "--standalone")).out,
+    "only a cluster provides",
+  );
+  assert.match((await run("render", "backup.timer", "--standalone")).out, "WantedBy=timers.target");
+  assert.match((await run("templates", "drbd.mount")).out, "systemctl start mnt-drbd.mount  # not at boot");
+  const text = "[Service]\nExecStart=/bin/a\n";
+  writeFileSync(join(directory, "a.service.njk"), text);
+  assert.match((await run("render", join(directory, "a.service.njk"), "-o", system)).out, "no [Install]");
+  assert.is(readFileSync(join(system, "a.service"), "utf8"), text);
+});
+
+test("--values may be repeated", async ({ directory }) => {
+  writeFileSync(`${directory}/a.toml`, 'server = "fd00::1"\nexport = "/a"');
+  writeFileSync(`${directory}/b.toml`, 'export = "/b"');
+  const { out } = await run(
+    "render",
+    "nfs.mount",
+    "--values",
+    `${directory}/a.toml`,
+    "--values",
+    `${directory}/b.toml`,
+  );
+  assert.match(out, "What=[fd00::1]:/b\n");
+});
+
+test("a command keeps its backslashes, and warns of what is not expanded", async () => {
+  const sets = ["name=a", "command=/bin/echo 'test\\.com' a\\ b $PORT", "environment=PORT=80%i"];
+  const { out } = await run("render", "instance@.service", ...sets.flatMap((set) => ["--set", set]));
+  assert.match(out, 'ExecStart=/bin/echo "test\\\\.com" "a b" ');
+  assert.match(out, /not expanded in command.*not expanded in environment/s);
+});
+
 const withSystemd = testUnless(missing("systemd-analyze"), test);
 
 withSystemd("--verify tells a missing program from a fault", async ({ directory }) => {
@@ -151,8 +227,8 @@ test("templates lists and explains", async () => {
   );
   assert.match(
     (await run("templates", "bind.mount")).out,
-    "to install it with plain systemd, without a cluster:\n  flotillactl render bind.mount --set what=/srv/nas/data --verify -o /etc/systemd/system\n" +
-      "  systemctl daemon-reload && systemctl start mnt-data.mount\n",
+    "to install it with plain systemd, without a cluster:\n  flotillactl render bind.mount --set what=/srv/nas/data --standalone --verify -o /etc/systemd/system\n" +
+      "  systemctl daemon-reload && systemctl enable --now mnt-data.mount\n",
   );
   const [nfs] = JSON.parse((await run("templates", "nfs.mount", "--json")).out);
   assert.equal(nfs.parameters[0], {

@@ -2,13 +2,8 @@ import "../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { listTemplates } from "../../src/template/find.ts";
-import {
-  exampleCommands,
-  exampleSettings,
-  exampleUnit,
-  needsCluster,
-  renderTemplate,
-} from "../../src/template/render.ts";
+import { exampleSettings, exampleUnit, needsCluster, renderTemplate } from "../../src/template/render.ts";
+import { exampleCommands } from "../../src/template/standalone.ts";
 import { parseTemplate } from "../../src/template/template.ts";
 
 test("every template that ships says what it needs given, and renders with its example", async () => {
@@ -32,8 +27,8 @@ test("as it is typed", () => {
   const template = parseTemplate("x/web@.service.njk", text);
   assert.is(exampleUnit(template), "web@1.service");
   assert.equal(exampleCommands(template), [
-    "flotillactl render web@.service --set name=web --set command=/bin/a --set 'command=it'\\''s' --verify -o /etc/systemd/system",
-    "systemctl daemon-reload && systemctl start web@1.service",
+    "flotillactl render web@.service --set name=web --set command=/bin/a --set 'command=it'\\''s' --standalone --verify -o /etc/systemd/system",
+    "systemctl daemon-reload && systemctl enable --now web@1.service",
   ]);
 });
 

@@ -85,7 +85,7 @@ for (const template of await listTemplates()) {
   const example = exampleSettings(template);
   const flipped = parameters
     .filter(([, { type }]) => type === "boolean")
-    .map(([name, parameter]) => [name, !parameter.default]);
+    .map(([name, parameter]) => [name, !(parameter.example ?? parameter.default)]);
   const variants = [example, ...(flipped.length > 0 ? [{ ...example, ...Object.fromEntries(flipped) }] : [])];
   for (const [name, { type }] of parameters.filter(([, { type }]) => !/^(integer|boolean)/.test(type)))
     test(`${name} of ${template.name} stays text`, () => {

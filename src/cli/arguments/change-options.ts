@@ -59,7 +59,11 @@ export function addSourceOptions(command: Command): Command {
     .option("--replace", "replace the unit if the file has changed")
     .addOption(dataLossOption())
     .option("--set <name=value>", "set a template parameter; may be repeated", addSetting)
-    .option("--values <file>", "read template parameters from a TOML or JSON file")
+    .option(
+      "--values <file>",
+      "read template parameters from a TOML or JSON file; may be repeated",
+      addSetting,
+    )
     .addOption(new Option("--sign", "accepted for compatibility with fleetctl").hideHelp());
 }
 

@@ -19,8 +19,8 @@ export interface UnitArgument {
 export interface TemplateSettings {
   /** `name=value`, as given with --set. */
   readonly set?: readonly string[];
-  /** A file of values. */
-  readonly values?: string;
+  /** Files of values. */
+  readonly values?: readonly string[];
 }
 
 const knownSuffix = new RegExp(`\\.(${[...unitTypes, ...unplaceableTypes].join("|")})$`);
@@ -69,7 +69,7 @@ export async function renderUnitArguments(
 export async function renderUnitArgument(
   argument: string,
   set: readonly string[] | Settings,
-  values: string | undefined,
+  values: readonly string[] | undefined,
   warn: (message: string) => void = (message) => tell(`Warning: ${message}`),
 ): Promise<UnitArgument> {
   if (!argument.endsWith(".njk")) return parseUnitArgument(argument);

@@ -1,10 +1,13 @@
 import { execFile } from "node:child_process";
-import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { existsSync, realpathSync, statSync } from "node:fs";
+import { chmod, chown, mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import type { Command } from "commander";
 import { withEarlierHashes } from "../../compat/earlier-rendering.ts";
+import { parseUnit } from "../../core/unit/unit.ts";
 import type { RenderedUnit } from "../../template/render.ts";
+import type { Rendering } from "../../template/settings.ts";
 import type { Template } from "../../template/template.ts";
 import { renameDurably } from "../../util/durable-file.ts";
 import { FlotillaError } from "../../util/error.ts";
@@ -13,16 +16,28 @@ import { unifiedDiff } from "../output/diff.ts";
 import { print, printJson, printLines, tell } from "../output/terminal.ts";
 import { readText } from "../units/local-unit.ts";
 
+const filterHelp = `
+Filters that keep systemd from reinterpreting a value, as in {{ password | quote }}:
+  quote              one word, for Environment= and lists of paths
+  quoteExec          one argument of ExecStart= and other commands
+  environment        NAME=value, or a list of these, for Environment=
+  percent            text that is not split into words, as in Description=
+  mountUnit          the name of the mount unit for a path
+  systemdEscape      a part of a unit name
+  systemdEscapePath  a path as a part of a unit name
+  safe               no change and no warning: the value is in systemd's syntax`;
+
 function defineTemplates(command: Command): void {
   command
     .argument("[template]", "name of a shipped template, or path of a .njk file")
     .option("--json", "print the result as JSON")
+    .addHelpText("after", filterHelp)
     .action(async (name: string | undefined, { json }: { json?: boolean }) => {
       const { findTemplate, listTemplates } = await import("../../template/find.ts");
       const templates = name === undefined ? await listTemplates() : [await findTemplate(name)];
       if (json) printJson(templates.map(toJson));
       else if (name === undefined) await printList(templates);
-      else for (const template of templates) await printExplanation(template);
+      else for (const template of templates) await printExplanation(template, name);
     });
 }
 
@@ -32,8 +47,9 @@ async function printList(templates: readonly Template[]): Promise<void> {
   printLines(formatTable([["TEMPLATE", "MEANING"], ...rows]));
 }
 
-async function printExplanation(template: Template): Promise<void> {
-  const { exampleCommands, needsCluster } = await import("../../template/render.ts");
+async function printExplanation(template: Template, argument: string): Promise<void> {
+  const { exampleCommands } = await import("../../template/standalone.ts");
+  const { needsCluster } = await import("../../template/render.ts");
   const { name, summary, unit, needs, source, parameters } = template;
   print(
     `${name}: ${template.isPlain ? "no front matter; its parameters are the variables that it uses" : summary}`,
@@ -48,7 +64,7 @@ async function printExplanation(template: Template): Promise<void> {
   if (template.files.length > 0) print(`\nrequires a cluster; includes ${template.files.join(", ")}`);
   else if (!needsCluster(template) && hasAllExamples(template)) {
     print("\nto install it with plain systemd, without a cluster:");
-    for (const command of exampleCommands(template)) print(`  ${command}`);
+    for (const command of exampleCommands(template, argument)) print(`  ${command}`);
   }
 }
 
@@ -72,7 +88,8 @@ function toJson({ name, summary, unit, needs, source, parameters }: Template): o
 
 interface RenderOptions {
   readonly set?: readonly string[];
-  readonly values?: string;
+  readonly values?: readonly string[];
+  readonly standalone?: boolean;
   readonly output?: string;
   readonly verify?: boolean;
   readonly diff?: boolean;
@@ -87,25 +104,31 @@ function defineRender(command: Command): void {
     .option("--set <name=value>", "set a parameter; repeat the option to build a list", collect)
     .option(
       "--values <file>",
-      "read parameters from a TOML or .json file, or from a shipped hooks/NAME.toml; --set takes precedence",
+      "read parameters from a TOML or .json file, or from a shipped hooks/NAME.toml; later files and --set take precedence",
+      collect,
     )
     .option("-o, --output <dir>", "write the unit to this directory instead of standard output")
+    .option(
+      "--standalone",
+      "render for plain systemd: add an [Install] section, and warn of settings that need a cluster",
+    )
     .option("--verify", "check the unit with systemd-analyze first")
     .option("--diff", "compare with the files in --output without writing; exit with status 1 if they differ")
+    .addHelpText("after", filterHelp)
     .action(async (template: string, options: RenderOptions) => {
       if (options.diff && options.output === undefined)
         throw usageError("--diff requires an output directory", "add --output DIR");
       if (/\.ya?ml$/.test(template)) {
-        if (options.set ?? options.values ?? options.verify)
+        if (options.set ?? options.values ?? options.standalone ?? options.verify)
           throw usageError(
-            "--set, --values and --verify do not apply to a Compose file",
+            "--set, --values, --standalone and --verify do not apply to a Compose file",
             "put variables in .env",
           );
         const { renderCompose } = await import("../../features/containers/commands/compose-render.ts");
         return renderCompose(template, options);
       }
       const { renderArgument } = await import("../../template/settings.ts");
-      const unit = await renderArgument(template, options.set ?? [], options.values);
+      const unit = await prepare(await renderArgument(template, options.set ?? [], options.values), options);
       for (const warning of unit.warnings) tell(`Warning: ${unit.name}: ${warning}`);
       if (options.verify) await verify(unit);
       const files = await Promise.all(unit.files.map(readBeside));
@@ -119,6 +142,28 @@ function defineRender(command: Command): void {
             `Note: ${unit.name} needs ${file.name} in the same directory; use --output to write both files`,
           );
     });
+}
+
+/** Adapts a rendering to its destination, and adds the warnings that apply there. */
+async function prepare(unit: Rendering, { standalone, output }: RenderOptions): Promise<Rendering> {
+  const { name, shipped } = unit;
+  if (unit.text.trim() === "")
+    throw new FlotillaError("template-render", "the rendered unit is empty, which systemd treats as masked", {
+      at: name,
+      hint: "check the template's conditions and their values; nothing was written",
+    });
+  const { isSystemdDirectory, standaloneWarnings, withBootSettings } = await import(
+    "../../template/standalone.ts"
+  );
+  const isStandalone = standalone || (output !== undefined && isSystemdDirectory(output));
+  // The user's own template is extended only on request.
+  const text = standalone || (isStandalone && shipped) ? withBootSettings(unit, output) : unit.text;
+  const ofUnit = parseUnit(name, text)
+    // Plain systemd does act on [Install].
+    .warnings.filter(({ message }) => !/^(Alias|Also|DefaultInstance|WantedBy|RequiredBy)=/.test(message))
+    .map(({ at, message }) => `${at.replace(`${name}:`, "line ")}: ${message}`);
+  const ofDestination = isStandalone ? standaloneWarnings({ name, text }, shipped) : [];
+  return { ...unit, text, warnings: [...unit.warnings, ...ofUnit, ...ofDestination] };
 }
 
 function collect(value: string, before: readonly string[] = []): string[] {
@@ -137,23 +182,31 @@ async function deliver(unit: RenderedUnit, { output, diff }: RenderOptions): Pro
   if (output === undefined) return void process.stdout.write(unit.text);
   const file = join(output, unit.name);
   const before = await readText(file);
+  if (before === "" || (existsSync(file) && realpathSync(file) === "/dev/null"))
+    tell(`Warning: ${file} is masked, and writing the unit removes the mask`);
   if (!diff) return print(`${file} ${await writeUnit(output, unit, before)}`);
   const difference = unifiedDiff(before ?? "", unit.text, before === undefined ? "/dev/null" : file, file);
   printLines(difference);
   if (difference.length > 0) process.exitCode = exitCodes.failed;
 }
 
-/** Writes a unit file atomically, if its text has changed. */
+/** Writes a unit file atomically, if its text has changed. It keeps its mode and, for root, its owner. */
 async function writeUnit(directory: string, unit: RenderedUnit, before: string | undefined): Promise<string> {
   if (before === unit.text) return "unchanged";
   const file = join(directory, unit.name);
+  const temporary = join(directory, `.${unit.name}.${process.pid}`);
   try {
     await mkdir(directory, { recursive: true });
-    const temporary = join(directory, `.${unit.name}.${process.pid}`);
-    await writeFile(temporary, unit.text);
+    const old = statSync(file, { throwIfNoEntry: false });
+    await writeFile(temporary, unit.text, { mode: old?.isFile() ? 0o600 : 0o666 });
+    if (old?.isFile()) {
+      if (process.getuid?.() === 0) await chown(temporary, old.uid, old.gid);
+      await chmod(temporary, old.mode);
+    }
     renameDurably(temporary, file);
     return before === undefined ? "created" : "updated";
   } catch (cause) {
+    if (existsSync(temporary)) await rm(temporary);
     throw new FlotillaError("unit-not-written", `cannot write ${file}`, { cause });
   }
 }

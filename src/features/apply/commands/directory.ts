@@ -316,14 +316,14 @@ async function renderAll(
   const named = new Set(sources.map(({ template }) => pathOf(template)));
   const plain = tree.templates.filter((path) => !named.has(path));
   const all = [
-    ...plain.map((path) => ({ template: path, path, set: {}, values: undefined, at: path })),
+    ...plain.map((path) => ({ template: path, path, set: {}, values: [], at: path })),
     ...sources.map((source) => ({ ...source, path: pathOf(source.template) })),
   ];
   return Promise.all(
     all.map(async ({ template, path, set, values, at }) => {
       const warn = (message: string): void => void warnings.push({ at, message });
       const argument = path ?? (await locate(tree, template.replace(/(\.njk)?$/, ".njk"), warn));
-      const ownValues = values && (await locate(tree, values, warn));
+      const ownValues = await Promise.all(values.map((file) => locate(tree, file, warn)));
       const unit = await renderUnitArgument(argument, set, ownValues, warn).catch((error) => {
         const isOfSettings =
           error instanceof FlotillaError && /^template-(parameter|not-found)/.test(error.code);

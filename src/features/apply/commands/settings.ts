@@ -3,7 +3,7 @@ import { z } from "zod";
 import type { DesiredState } from "../../../api/contract/unit.ts";
 import { lineOfKey } from "../../../bootstrap/toml-lines.ts";
 import type { Warning } from "../../../core/unit/parse-context.ts";
-import { mayBeOnePath, type Settings, type Value } from "../../../template/template.ts";
+import { isTable, mayBeOnePath, type Settings } from "../../../template/template.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { describeFault } from "../../../util/faults.ts";
 import { readSettings } from "../../../util/text-file.ts";
@@ -21,7 +21,7 @@ export interface StatedUnits {
 export interface RenderedSource {
   readonly template: string;
   readonly set: Settings;
-  readonly values: string | undefined;
+  readonly values: readonly string[];
   readonly at: string;
 }
 
@@ -47,7 +47,7 @@ interface Expanded {
 /** As the commands of these names: start, load and submit. */
 const desiredBy = { start: "launched", load: "loaded", submit: "inactive" } as const;
 
-const scalar = z.union([z.string(), z.number(), z.boolean()]);
+const item = z.union([z.string(), z.number(), z.boolean(), z.record(z.string(), z.unknown())]);
 const names = z.array(z.string().min(1)).default([]);
 const schema = z.strictObject({
   start: names,
@@ -58,8 +58,8 @@ const schema = z.strictObject({
     .array(
       z.strictObject({
         template: z.string().min(1),
-        set: z.record(z.string(), z.union([scalar, z.array(scalar)])).default({}),
-        values: z.string().optional(),
+        set: z.record(z.string(), z.union([item, z.array(item)])).default({}),
+        values: z.union([z.string(), z.array(z.string())]).default([]),
       }),
     )
     .default([]),
@@ -127,7 +127,7 @@ export function parseDirectorySettings(
     rendered: render.map(({ template, set, values }, index) => ({
       template,
       set: Object.fromEntries(Object.entries(set).map(([name, value]) => [name, asSetting(value)])),
-      values,
+      values: [values].flat(),
       at: placeOf(["render", index]),
     })),
     owns:
@@ -143,7 +143,8 @@ export function parseDirectorySettings(
  * Released versions passed each value as a --set, so directories rely on `name = 5` being a string and on `arguments = ["-n 5"]`
  * being split. An empty list and `["/opt/my app/run"]` have no such form, and stay lists.
  */
-function asSetting(value: Value): string | string[] {
+function asSetting(value: unknown): unknown {
+  if ([value].flat().some(isTable)) return value;
   const items = [value].flat().map(String);
   const [only = ""] = items;
   const isOnePath = Array.isArray(value) && mayBeOnePath(only) && /^\S+ [\w ]+\//.test(only);

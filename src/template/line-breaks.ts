@@ -1,0 +1,148 @@
+// nunjucks removes the line break after a block tag, and those beside a tag with a hyphen. Templates rely on this to spread one
+// setting over several lines, but it must not join two settings. Only the output shows which is the case, so a marker is printed
+// for each removed line break, and resolved afterwards.
+
+import { splitWords } from "../core/unit/values.ts";
+import type { Syntax } from "./syntax.ts";
+
+// No value can contain the markers. The first two are white space, so that `trim` removes them.
+const BREAK = "\f";
+/** A line break between an opening tag and a value, which is probably an item of the current setting. */
+const ITEM = "\v";
+/** Stands for a comment that is alone on its line. */
+const COMMENT = "\x01";
+const markers = new RegExp(`([${BREAK}${ITEM}${COMMENT}]+)`, "g");
+
+/** Renders a template so that no tag joins two settings. */
+export function renderKeepingLines(text: string, syntax: Syntax, render: (text: string) => string): string {
+  const everywhere = withMarkers(text, syntax, true);
+  const outsideCaptures = withMarkers(text, syntax, false);
+  const output = render(outsideCaptures);
+  if (everywhere === outsideCaptures) return resolveMarkers(output);
+  // A template can quote, measure or compare the text of a macro, and markers must not change the result.
+  const complete = render(everywhere);
+  return resolveMarkers(complete.replace(markers, "") === output.replace(markers, "") ? complete : output);
+}
+
+/** Adds tags that print markers. Line numbers and all other output stay the same. */
+function withMarkers(text: string, { tokens }: Syntax, isInCaptures: boolean): string {
+  let result = "";
+  let copied = 0;
+  let captures = 0;
+  let opening = 0;
+  const insert = (offset: number, addition: string): void => {
+    if (captures > 0 && !isInCaptures) return;
+    result += text.slice(copied, offset) + addition;
+    copied = offset;
+  };
+  for (const [index, { type, value, start }] of tokens.entries()) {
+    if (type === "comment" || type.endsWith("-start")) {
+      opening = index;
+      const before = tokens[index - 1];
+      // Whether the tag prints a value first, perhaps after a space.
+      const isItem = /^(\{%[^%]*%\} *)?\{\{/.test(text.slice(start));
+      if (value[2] === "-" && before?.type === "data" && /\n[ \t]*$/.test(before.value))
+        insert(start, `{{- "${isItem ? ITEM : BREAK}" }}`);
+    }
+    if (type !== "comment" && !type.endsWith("-end")) continue;
+    const words = type === "block-end" ? tokens.slice(opening + 1, index).map((token) => token.value) : [];
+    const [tag = ""] = words;
+    const isCapture = /^(macro|call|filter)$/.test(tag) || (tag === "set" && !words.includes("="));
+    if (isCapture) captures++;
+    if (/^end(macro|call|filter|set)$/.test(tag)) captures--;
+    const end = start + value.length;
+    const rest = text.slice(end);
+    const isItem = isCapture || (/^(for|if|elif|else)$/.test(tag) && /^\s*\{\{/.test(rest));
+    const marker = isItem ? ITEM : BREAK;
+    if (tag === "switch") continue;
+    if (tag === "raw" || tag === "verbatim") {
+      if (/^\r?\n/.test(rest)) insert(end + rest.indexOf("\n") + 1, marker);
+    } else if (value.at(-3) === "-") {
+      if (/^\s*\n/.test(rest)) insert(end, `{{ "${marker}" -}}`);
+    } else if (/^\r?\n/.test(rest)) {
+      // The empty block removes the line break in place of the original tag.
+      if (type === "block-end") insert(end, `{{ "${marker}" }}{% if false %}{% endif %}`);
+      if (type === "comment") insert(end, `{{ "${COMMENT}" }}`);
+    }
+  }
+  return result + text.slice(copied);
+}
+
+function resolveMarkers(output: string): string {
+  const newline = output.includes("\r\n") ? "\r\n" : "\n";
+  const pieces = output.split(markers);
+  let rest = output.replace(markers, "");
+  let result = "";
+  let position: Position = { continued: "", line: "" };
+  let skipped = 0;
+  const append = (text: string): void => {
+    result += text;
+    position = advance(position, text);
+  };
+  for (const [index, piece] of pieces.entries()) {
+    if (index % 2 === 0) {
+      append(piece.slice(skipped));
+      rest = rest.slice(piece.length);
+      skipped = 0;
+      continue;
+    }
+    if (!piece.includes(COMMENT)) {
+      // After a backslash, it takes a second line break to end the setting.
+      while (needsBreak(position, rest, !piece.includes(BREAK))) append(newline);
+    } else if (position.continued !== "" && position.line.trim() === "") {
+      // An empty line in place of the comment would cut the setting short.
+      const { length } = /^\r?\n(?=[ \t]*\S)/.exec(rest)?.[0] ?? "";
+      if (!needsBreak(position, rest.slice(length), false)) skipped = length;
+    }
+  }
+  return result;
+}
+
+/** The end of the output so far: its last line, and the lines that this one continues. */
+interface Position {
+  readonly continued: string;
+  readonly line: string;
+}
+
+const isComment = (line: string): boolean => /^[ \t]*[#;]/.test(line);
+const continues = (line: string): boolean => /(?<!\\)(\\\\)*\\$/.test(line);
+
+function advance({ continued, line }: Position, text: string): Position {
+  const lines = (line + text).split(/\r?\n/);
+  return {
+    continued: lines
+      .slice(0, -1)
+      .filter((one) => !isComment(one))
+      .reduce((before, one) => (continues(one) ? `${before}${one.slice(0, -1)} ` : ""), continued),
+    line: lines.at(-1) ?? "",
+  };
+}
+
+const keyOf = (text: string): string | undefined => /^[ \t]*([A-Za-z][\w.-]*)[ \t]*=/.exec(text)?.[1];
+const isSection = (text: string): boolean => /^[ \t]*\[[A-Z][\w -]*\](?=[ \t]*(\r?\n|$)|[\w-]+=)/.test(text);
+
+/** Options are in CamelCase, unlike environment variables and mount options. */
+const isOption = (key = ""): boolean => /^(X-.*|[A-Z][A-Z\d]*[a-z][A-Za-z\d]*|CPU|IPTOS|IPTTL)$/.test(key);
+
+/** Whether `rest` must begin on a new line. */
+function needsBreak({ continued, line }: Position, rest: string, isItem: boolean): boolean {
+  if (/^[ \t]*(\r?\n|$)/.test(rest)) return false;
+  if (continues(line) || isSection(line)) return true;
+  const key = keyOf(rest);
+  if (isComment(line))
+    return continued !== "" || isSection(rest) || isComment(rest) || (isOption(key) && !isItem);
+  const setting = continued + line;
+  if (setting.trim() === "") return false;
+  const ownKey = keyOf(setting) ?? "";
+  const isInQuotes = /^(Exec|Environment$)/.test(ownKey) && splitWords(setting, "drop") === undefined;
+  if (isInQuotes) return false;
+  if (line.trim() === "") {
+    const next = rest.replace(/^([ \t]*[#;].*\r?\n)+/, "");
+    const isIndented = (line + next).search(/\S/) > continued.search(/\S/);
+    return isSection(next) || (isOption(keyOf(next)) && !isIndented && !isItem);
+  }
+  if (isSection(rest) || isComment(rest)) return !isItem;
+  if (key === undefined) return false;
+  const isSeparated = /[\s=,:-]$/.test(line) || /^\s/.test(rest);
+  return !isSeparated || (!isItem && (isOption(key) || !isOption(ownKey)));
+}

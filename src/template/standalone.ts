@@ -1,0 +1,85 @@
+// Units for plain systemd. Templates have no [Install], because a unit in a cluster must never start by itself.
+
+import { resolve } from "node:path";
+import { contextOf, isSet, lastOf } from "../core/unit/parse-context.ts";
+import { parseUnit } from "../core/unit/unit.ts";
+import { exampleSettings, exampleUnit, needsCluster, type RenderedUnit, renderTemplate } from "./render.ts";
+import type { Template } from "./template.ts";
+import { assignmentsOf } from "./warnings.ts";
+
+export const isSystemdDirectory = (path: string): boolean => /\/systemd\/(system|user)$/.test(resolve(path));
+
+const hasInstall = (text: string): boolean =>
+  assignmentsOf(text).some(({ section }) => section === "Install");
+
+/** The target that should start the unit at boot, or the reason why none should. */
+function bootOf({ name, text }: RenderedUnit): { readonly target?: string; readonly reason?: string } {
+  const unit = parseUnit(name, text);
+  const ctx = contextOf(unit);
+  if (unit.runsOnce) return { reason: "runs once, unless a timer repeats it" };
+  if (isSet(ctx, "Unit", "StopWhenUnneeded")) return { reason: "starts with the unit that requires it" };
+  if (lastOf(ctx, "X-Flotilla", "Access")?.text === "exclusive")
+    return { reason: "not at boot, because another machine may have the volume by then" };
+  return { target: /^(timer|socket|path)$/.test(unit.type) ? `${unit.type}s.target` : "multi-user.target" };
+}
+
+/** Adds what a unit needs to start at boot, unless it has an [Install] section. */
+export function withBootSettings(unit: RenderedUnit, directory = ""): string {
+  if (hasInstall(unit.text)) return unit.text;
+  const { target } = bootOf(unit);
+  const isOfUser = directory !== "" && resolve(directory).endsWith("/systemd/user");
+  const sections = [unit.text.replace(/\n?$/, "\n")];
+  if (unit.name.endsWith(".service") && !isOfUser)
+    sections.push("[Unit]\nWants=network-online.target\nAfter=network-online.target\n");
+  // A local mount whose source is on a network file system would cause an ordering cycle at boot.
+  if (/^Options=bind$/m.test(unit.text)) sections.push("[Mount]\nOptions=bind,_netdev\n");
+  if (target)
+    sections.push(`[Install]\nWantedBy=${isOfUser ? target.replace("multi-user", "default") : target}\n`);
+  return sections.join("\n");
+}
+
+/** What will not work without a cluster. `shipped` is the unit's template, if it comes with Flotilla. */
+export function standaloneWarnings(unit: RenderedUnit, shipped: Template | undefined): string[] {
+  const clusterOptions = (text: string): string[] =>
+    assignmentsOf(text).flatMap(({ section, key }) =>
+      /^X-(Fleet|Flotilla)$/.test(section) ? `${key}=` : [],
+    );
+  // The user has not asked for the options that even the example for plain systemd has.
+  const example =
+    shipped && !needsCluster(shipped) ? renderTemplate(shipped, exampleSettings(shipped)).text : "";
+  const usual = clusterOptions(example);
+  const ignored = [...new Set(clusterOptions(unit.text))].filter((option) => !usual.includes(option));
+  const mentions = (pattern: RegExp): boolean =>
+    assignmentsOf(unit.text).some(({ key, value }) => key !== "StandardInputText" && pattern.test(value));
+  return [
+    ignored.length > 0 && `only a cluster acts on ${ignored.join(", ")}; plain systemd ignores such settings`,
+    ignored.some((option) => /^Data(Backup|Standby)=/.test(option)) &&
+      "no backup or standby copy will be made; without a cluster, use the templates backup.service and backup.timer",
+    mentions(/\/flotilla-(files|volumes)\//) &&
+      "the unit reads a password, file or volume that only a cluster provides, and may fail to start",
+    mentions(/\w\.flotilla(?![\w.-])/) && "names in .flotilla resolve only in a cluster",
+    !hasInstall(unit.text) &&
+      bootOf(unit).target !== undefined &&
+      "the unit has no [Install] section, so systemctl enable will not start it at boot; --standalone adds one",
+  ].filter((warning) => warning !== false);
+}
+
+/** The shell commands of the example. `argument` names the template. Throws the errors of `renderTemplate`. */
+export function exampleCommands(template: Template, argument = template.name): readonly string[] {
+  const settings = exampleSettings(template);
+  const sets = Object.entries(settings)
+    .filter(([name, value]) => value !== template.parameters[name]?.default)
+    .flatMap(([name, value]) => [value].flat().map((one) => `--set ${shellWord(`${name}=${String(one)}`)}`));
+  const unit = renderTemplate(template, settings);
+  const reason = hasInstall(unit.text) ? undefined : bootOf(unit).reason;
+  const name = shellWord(exampleUnit(template));
+  return [
+    ["flotillactl render", shellWord(argument), ...sets, "--standalone --verify -o /etc/systemd/system"].join(
+      " ",
+    ),
+    `systemctl daemon-reload && systemctl ${reason ? `start ${name}  # ${reason}` : `enable --now ${name}`}`,
+  ];
+}
+
+const shellWord = (text: string): string =>
+  /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;

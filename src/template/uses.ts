@@ -1,0 +1,324 @@
+// Finds out what a template does with each variable, following it through `set`, loops, macros and defaults.
+
+import type { Node } from "./syntax.ts";
+
+export type UseKind =
+  /** Its truth counts. A `flag` is the whole condition of an `if`. */
+  | ("flag" | "test")
+  /** It is the result of its own test, as in `name if name else "default"`. */
+  | "selected"
+  /** It is printed; it is compared with text, or passed to an operation on text. */
+  | ("print" | "text")
+  /** Only a number will do; a number or text will do, with different results. */
+  | ("arithmetic" | "number")
+  /** A `sequence` is text or a list. */
+  | ("list" | "sequence" | "table")
+  /** The template handles its absence; examines its type; marks it as being in systemd's syntax. */
+  | ("optional" | "typeTest" | "safe");
+
+export interface Use {
+  readonly kind: UseKind;
+  readonly line: number;
+  /** The variables in the enclosing conditions. */
+  readonly guards: readonly Variable[];
+  /** The other operand of `+` or of a comparison. */
+  readonly others: readonly Origin[];
+  readonly operator: string;
+}
+
+export interface Variable {
+  readonly uses: Use[];
+  /** Its items, if it is a list. */
+  item?: Variable;
+}
+
+/** Where the value of an expression may come from: a variable, or a constant or computation of some type. */
+export type Origin = Variable | "string" | "number" | "boolean" | "list";
+
+interface Scope {
+  readonly names: Map<string, readonly Origin[]>;
+  readonly guards: readonly Variable[];
+}
+
+const words = (text: string): ReadonlySet<string> => new Set(text.split(" "));
+const arithmetic = words("Sub Mul Div FloorDiv Mod Pow Neg Pos");
+/** Filters and methods. Those that suit both text and lists, such as `length`, prove nothing. */
+const onLists = words(
+  "join sort sum batch groupby select reject selectattr rejectattr push pop shift unshift",
+);
+const onSequences = words("length first last reverse slice concat includes indexOf at random list");
+const onNumbers = words("abs round toFixed toPrecision");
+const onAnything = words("quote quoteExec percent environment string toString dump int float");
+const givingNumbers = words("length int float sum indexOf");
+
+export const isVariable = (origin: Origin): origin is Variable => typeof origin !== "string";
+
+function itemOf(variable: Variable): Variable {
+  variable.item ??= { uses: [] };
+  return variable.item;
+}
+
+const childrenOf = (node: Node): Node[] =>
+  node.fields.flatMap((field) => node[field]).filter((child): child is Node => !!(child as Node)?.typename);
+
+const pairsOf = ({ children }: Node): [string, Node][] =>
+  children
+    .flatMap((child) => (child.typename === "KeywordArgs" ? child.children : []))
+    .map(({ key, value }) => [String(key.value), value as Node]);
+
+const positionalOf = ({ children }: Node): Node[] => children.filter((one) => one.typename !== "KeywordArgs");
+
+/** The variables that a template reads without setting them, by name. */
+export function findVariables(root: Node): ReadonlyMap<string, Variable> {
+  const finder = new Finder();
+  finder.visit(root, { names: new Map(), guards: [] });
+  return finder.variables;
+}
+
+class Finder {
+  readonly variables = new Map<string, Variable>();
+  private readonly macros = new Map<unknown, Node>();
+  private readonly running = new Set<Node>();
+  /** Every reading of a variable so far. */
+  private readonly read: Variable[] = [];
+
+  visit(node: Node | null | undefined, scope: Scope): readonly Origin[] {
+    if (!node) return [];
+    const useAll = (kind: UseKind, result: Origin): Origin[] => {
+      for (const child of childrenOf(node)) this.use(child, kind, scope);
+      return [result];
+    };
+    if (arithmetic.has(node.typename)) return useAll("arithmetic", "number");
+    switch (node.typename) {
+      case "Literal": {
+        const type = typeof node.value;
+        return type === "string" || type === "number" || type === "boolean" ? [type] : [];
+      }
+      case "Symbol":
+        return this.lookUp(String(node.value), scope);
+      case "Output":
+      case "Concat":
+        return useAll("print", "string");
+      case "Array":
+        return useAll("print", "list");
+      case "Pair":
+        return this.use(node.value as Node, "print", scope);
+      case "Not":
+        return useAll("test", "boolean");
+      case "Group":
+      case "Or":
+        // `name or "default"` selects text. It is a test only if its result is tested.
+        return childrenOf(node).flatMap((child) => this.visit(child, scope));
+      case "And":
+        return this.visit(node.right, this.guardedBy(node.left, "test", scope));
+      case "If":
+      case "InlineIf":
+        return this.choose(node, scope);
+      case "Switch": {
+        const guards = [...scope.guards, ...this.visit(node.expr, scope).filter(isVariable)];
+        for (const { cond } of node.cases) this.relate(node.expr, cond, "===", scope);
+        return this.branch([...node.cases.map(({ body }) => body), node.default], { ...scope, guards });
+      }
+      case "Add": {
+        const origins = this.relate(node.left, node.right, "+", scope);
+        if (origins.includes("string")) return ["string"];
+        return origins.includes("number") ? ["number"] : origins;
+      }
+      case "Compare":
+        for (const { expr, type } of node.ops) this.relate(node.expr, expr, type, scope);
+        return ["boolean"];
+      case "In":
+        return this.search(node, scope);
+      case "Is":
+        return this.test(node, scope);
+      case "Set": {
+        const origins = this.visit((node.value as Node | null) ?? node.body, scope);
+        for (const { value } of node.targets) scope.names.set(String(value), origins);
+        return [];
+      }
+      case "For":
+      case "AsyncEach":
+      case "AsyncAll":
+        return this.loop(node, scope);
+      case "Macro":
+      case "Caller":
+        this.macros.set(node.name.value, node);
+        return this.expand(node, undefined, scope);
+      case "LookupVal": {
+        const targets = this.visit(node.target, scope);
+        const key = this.use(node.val, "print", scope);
+        if (node.val.value === "length" || !key.includes("string")) record(targets, "sequence", node, scope);
+        if (node.val.value === "length" || node.target.value === "loop") return ["number"];
+        if (!key.includes("string")) return targets.filter(isVariable).map(itemOf);
+        return [];
+      }
+      case "Filter":
+        return this.operate(String(node.name.value), node.args.children, scope);
+      case "FunCall": {
+        const { name, args } = node;
+        if (name.typename === "LookupVal")
+          return this.operate(String(name.val.value), [name.target, ...args.children], scope);
+        const macro = this.macros.get(name.value);
+        if (macro) return this.expand(macro, args, scope);
+        for (const one of args.children)
+          this.use(one, name.value === "range" ? "arithmetic" : "print", scope);
+        return [];
+      }
+      default:
+        for (const child of childrenOf(node)) this.visit(child, scope);
+        return [];
+    }
+  }
+
+  private choose({ typename, cond, body, else_ }: Node, scope: Scope): readonly Origin[] {
+    const operand = cond.typename === "Not" ? cond.target : cond;
+    const isFlag =
+      typename === "If" && operand.typename === "Symbol" && !scope.names.has(String(operand.value));
+    const inner = this.guardedBy(operand, isFlag ? "flag" : "test", scope);
+    const origins = this.branch([body, else_], inner);
+    const tested = inner.guards.filter((variable) => origins.includes(variable));
+    record(tested, "selected", cond, scope);
+    return origins;
+  }
+
+  /** After alternatives, a name may have the value that any of them gave it. */
+  private branch(alternatives: readonly Node[], scope: Scope): readonly Origin[] {
+    const scopes = alternatives.map((node) => ({ ...scope, node, names: new Map(scope.names) }));
+    const origins = scopes.flatMap((one) => this.visit(one.node, one));
+    for (const name of new Set(scopes.flatMap(({ names }) => [...names.keys()])))
+      if (scopes.some(({ names }) => names.get(name) !== scope.names.get(name)))
+        scope.names.set(name, [...new Set(scopes.flatMap((one) => this.lookUp(name, one)))]);
+    return origins;
+  }
+
+  private loop(node: Node, scope: Scope): readonly Origin[] {
+    const isPairs = node.name.typename === "Array";
+    const lists = this.use(node.arr, isPairs ? "table" : "list", scope).filter(isVariable);
+    const items = node.arr.name?.value === "range" ? (["number"] as const) : lists.map(itemOf);
+    const names = new Map(scope.names).set("loop", ["number"]);
+    for (const { value } of isPairs ? node.name.children : [node.name])
+      names.set(String(value), isPairs ? [] : items);
+    this.visit(node.body, { ...scope, names });
+    return this.visit(node.else_, scope);
+  }
+
+  private lookUp(name: string, { names }: Scope): readonly Origin[] {
+    const variable = this.variables.get(name) ?? { uses: [] };
+    if (!names.has(name)) this.variables.set(name, variable);
+    const origins = names.get(name) ?? [variable];
+    this.read.push(...origins.filter(isVariable));
+    return origins;
+  }
+
+  private use(node: Node, kind: UseKind, scope: Scope): readonly Origin[] {
+    return record(this.visit(node, scope), kind, node, scope);
+  }
+
+  private guardedBy(condition: Node, kind: UseKind, scope: Scope): Scope {
+    const before = this.read.length;
+    this.use(condition, kind, scope);
+    return { ...scope, guards: [...scope.guards, ...this.read.slice(before)] };
+  }
+
+  /** Each operand of `+` or of a comparison takes its type from the other. Returns the origins of both. */
+  private relate(left: Node, right: Node, operator: string, scope: Scope): readonly Origin[] {
+    const [first, second] = [this.visit(left, scope), this.visit(right, scope)];
+    const kindBeside = (others: readonly Origin[]): UseKind => {
+      if (others.includes("string")) return operator === "+" ? "print" : "text";
+      return others.includes("boolean") ? "test" : "number";
+    };
+    return [
+      ...record(first, kindBeside(second), left, scope, second, operator),
+      ...record(second, kindBeside(first), right, scope, first, operator),
+    ];
+  }
+
+  /** `left in right` */
+  private search(node: Node, scope: Scope): readonly Origin[] {
+    if (/^(Array|Group)$/.test(node.right.typename) && node.right.children.length > 0)
+      for (const item of node.right.children) this.relate(node.left, item, "===", scope);
+    else {
+      this.use(node.left, "print", scope);
+      const items = this.use(node.right, "sequence", scope).filter(isVariable).map(itemOf);
+      const sought = this.visit(node.left, scope);
+      if (items.length > 0) record(sought, "number", node, scope, items, "in");
+      record(items, "number", node, scope, sought, "in");
+    }
+    return ["boolean"];
+  }
+
+  /** `left is NAME(argument)` */
+  private test({ left, right }: Node, scope: Scope): readonly Origin[] {
+    const name = String((right.name ?? right).value);
+    const argument = right.args?.children[0];
+    if (argument) this.relate(left, argument, name, scope);
+    else if (/^(un)?defined$/.test(name)) this.use(left, "optional", scope);
+    else if (/^(truthy|falsy)$/.test(name)) this.use(left, "test", scope);
+    else if (/^(odd|even)$/.test(name)) this.use(left, "arithmetic", scope);
+    else this.use(left, "typeTest", scope);
+    return ["boolean"];
+  }
+
+  /** A filter or a method. */
+  private operate(name: string, [input, ...args]: readonly Node[], scope: Scope): readonly Origin[] {
+    if (!input) return [];
+    if (name === "default" || name === "d") {
+      let table = input;
+      while (table.typename === "LookupVal") table = table.target;
+      if (table !== input) this.use(table, "optional", scope);
+      const origins = this.use(input, "optional", scope);
+      const [fallback = []] = args.map((one) => this.visit(one, scope));
+      if (fallback.includes("list")) record(origins, "list", input, scope);
+      return [...origins, ...fallback];
+    }
+    for (const one of args) this.use(one, "print", scope);
+    const origins = this.visit(input, scope);
+    const items = (): Variable[] => origins.filter(isVariable).map(itemOf);
+    const use = (kind: UseKind, used = origins): readonly Origin[] => record(used, kind, input, scope);
+    if (name === "safe") return use("safe");
+    if (onNumbers.has(name)) use("arithmetic");
+    else if (onLists.has(name)) use("list");
+    else if (name === "dictsort") use("table");
+    else if (onAnything.has(name)) use("print");
+    else use(onSequences.has(name) ? "sequence" : "text");
+    if (name === "sum" && args.length === 0) use("arithmetic", items());
+    if (name === "join") use("print", items());
+    if (/^(sort|reverse|select|reject|slice|concat)$/.test(name)) return origins;
+    if (/^(first|last|at)$/.test(name)) return items();
+    return [onNumbers.has(name) || givingNumbers.has(name) ? "number" : "string"];
+  }
+
+  /** Visits the body of a macro with the arguments of one call. */
+  private expand(macro: Node, args: Node | undefined, scope: Scope): readonly Origin[] {
+    const defaults = pairsOf(macro.args);
+    const parameters = [
+      ...positionalOf(macro.args).map(({ value }) => String(value)),
+      ...defaults.map(([name]) => name),
+    ];
+    const names = new Map(scope.names);
+    for (const name of parameters) names.set(name, []);
+    for (const [name, value] of [...defaults, ...(args ? pairsOf(args) : [])])
+      names.set(name, this.visit(value, scope));
+    for (const [index, value] of (args ? positionalOf(args) : []).entries())
+      names.set(parameters[index] ?? "", this.visit(value, scope));
+    if (!this.running.has(macro)) {
+      this.running.add(macro);
+      this.visit(macro.body, { ...scope, names });
+      this.running.delete(macro);
+    }
+    return ["string"];
+  }
+}
+
+function record(
+  origins: readonly Origin[],
+  kind: UseKind,
+  { lineno }: Node,
+  { guards }: Scope,
+  others: readonly Origin[] = [],
+  operator = "",
+): readonly Origin[] {
+  for (const { uses } of origins.filter(isVariable))
+    uses.push({ kind, line: lineno + 1, guards, others, operator });
+  return origins;
+}

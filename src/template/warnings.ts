@@ -1,0 +1,62 @@
+// Warnings about values that will not reach the program as they were given. They never quote a value, which may be a password.
+
+import { type Assignment, parseUnitFile } from "../core/unit/file.ts";
+import { splitWords } from "../core/unit/values.ts";
+import { namesUsedAs } from "./plain.ts";
+import { type Settings, type Template, textsIn } from "./template.ts";
+
+export const assignmentsOf = (text: string): Assignment[] =>
+  parseUnitFile(text, "unit").entries.filter((entry) => entry.kind === "assignment");
+
+/** Warns of values that appear in the unit without the escaping that they need. */
+export function escapingWarnings(template: Template, settings: Settings, text: string): string[] {
+  const intended = namesUsedAs(template, "safe");
+  const assignments = assignmentsOf(text);
+  const warnings = Object.entries(settings)
+    .filter(([name]) => !intended.includes(name))
+    .flatMap(([name, input]) =>
+      textsIn(input).flatMap((given) =>
+        assignments.flatMap((assignment) => {
+          const effect = reinterpretation(given, assignment);
+          return effect === undefined
+            ? []
+            : `systemd will ${effect} in the value of ${name} in ${assignment.key}=; use the filter ${filterFor(assignment.key)}, or safe if that is intended`;
+        }),
+      ),
+    );
+  return [...new Set(warnings)];
+}
+
+const isCommand = (key: string): boolean => /^Exec(Start|Stop|Reload|Condition)/.test(key);
+
+function filterFor(key: string): string {
+  if (isCommand(key)) return "quoteExec";
+  return key === "Environment" ? "quote (percent escapes only %)" : "percent";
+}
+
+function reinterpretation(given: string, { key, value }: Assignment): string | undefined {
+  if (!value.includes(given)) return undefined;
+  const isUnescaped = (sign: string): boolean =>
+    value.replaceAll(given.split(sign).join(sign + sign), "").includes(given);
+  if (/%[a-zA-Z\d%]/.test(given) && isUnescaped("%")) return "expand the %";
+  if (isCommand(key) && /\$[{$]|(^|\s)\$\w/.test(given) && isUnescaped("$")) return "expand the $";
+  if (!isCommand(key) && key !== "Environment") return undefined;
+  const words = splitWords(value, "drop");
+  if (words?.some((word) => word.includes(given))) return undefined;
+  // A value that stands alone may be meant as several words.
+  if (words && /\s/.test(given) && ` ${value} `.includes(` ${given} `)) return undefined;
+  if (given.includes("\\")) return "interpret the backslash";
+  if (/["']/.test(given)) return "interpret the quotes";
+  return /\S\s+\S/.test(given) ? "split at the spaces" : undefined;
+}
+
+/** Warns of variables and specifiers that the shipped instance@.service passes on literally, unlike a unit file. */
+export const literalWarnings = (text: string): string[] =>
+  assignmentsOf(text).flatMap(({ key, value }) => {
+    const hasShell = /sh -\w*c /.test(value);
+    const hasVariable = key === "ExecStart" && !hasShell && /\$\$[{a-zA-Z_]/.test(value);
+    if (!hasVariable && !/%%[a-zA-Z]/.test(value)) return [];
+    return key === "Environment"
+      ? "specifiers such as %i are not expanded in environment; to use the instance name, begin the command with /usr/bin/env NAME=%i"
+      : "variables, and specifiers other than %i, are not expanded in command; to expand variables, use /bin/sh -c '...'";
+  });
