@@ -1,121 +1,165 @@
 import "../../features.ts";
-import { mkdirSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { listTemplates } from "../../../src/template/find.ts";
-import { exampleSettings, exampleUnit, needsCluster, renderTemplate } from "../../../src/template/render.ts";
-import type { Machine } from "../../tools/rig/rig.ts";
+import { exampleUnit, needsCluster } from "../../../src/template/render.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";
 
-// Every template that needs no cluster, rendered with its documented example and used by hand: a machine with systemd, and no Flotilla.
+// Runs the commands that `flotillactl templates NAME` prints on machines without a cluster, reboots them, and uses the units.
 
-const rig = await openTestRig(import.meta.url, { machines: 1 });
-const [machine] = rig.machines as [Machine];
-const shell = (script: string, ...args: string[]) => machine.exec("sh", "-ec", script, "sh", ...args);
+const rig = await openTestRig(import.meta.url, {
+  machines: 2,
+  packages: ["postgresql", "mariadb-server", "glusterfs-server"],
+  binds: [
+    { from: fileURLToPath(new URL("../../..", import.meta.url)), to: "/opt/flotilla", isReadOnly: true },
+    { from: "/dev/fuse", to: "/dev/fuse", isReadOnly: false },
+  ],
+});
+const [m1, m2] = rig.machines;
+const shell = (machine, script) => machine.exec("sh", "-ec", script);
 const templates = (await listTemplates()).filter((template) => !needsCluster(template));
-const units = new Map(templates.map((template) => [template.name, exampleUnit(template)]));
 
-interface ByHand {
-  /** What its `needs` asks for, as somebody would bring it about on this machine. */
-  readonly prepare?: string;
-  /** Shows that it does its work; fails otherwise. */
-  readonly works: string;
+async function eventually(machine, script) {
+  for (let attempt = 0; attempt < 60; attempt++) {
+    if (
+      await shell(machine, script).then(
+        () => true,
+        () => false,
+      )
+    )
+      return;
+    await sleep(1000);
+  }
+  await shell(machine, `${script} || { systemctl list-jobs; journalctl -b -n 40 -p warning; exit 1; } >&2`);
 }
 
+const restic = "RESTIC_PASSWORD=by-hand restic -r /srv/nas/backups";
+const psql = "runuser -u postgres -- psql -Atc";
+
 /**
- * Templates whose example can run on one machine of the rig, in this order. One that is not here is started all the same,
- * and what systemd says of it is printed.
+ * In the order of installation. `prepare` provides what the template needs, and `edit` adapts the example to the rig. `write`
+ * runs before the reboot, and `read` after it.
  */
-const known: Readonly<Record<string, ByHand>> = {
-  "bind.mount": { works: "touch /mnt/data/it; test -e /srv/nas/data/it" },
-  "nfs.mount": {
-    // A stand-in for mount.nfs: the host's kernel may have no NFS.
-    prepare: "mkdir -p /srv/nas/srv/data; echo 127.0.0.1 nas.example.org >>/etc/hosts",
-    works: "touch /mnt/nfs/it; test -e /srv/nas/srv/data/it",
+const cases = [
+  {
+    name: "nfs.mount",
+    // The rig has a stand-in for mount.nfs, because the host's kernel may have no NFS.
+    prepare: "mkdir -p /srv/nas/srv/data/shared; echo 127.0.0.1 nas.example.org >>/etc/hosts",
+    write: "echo nfs >/mnt/nfs/it",
+    read: "grep nfs /mnt/nfs/it && cmp /mnt/nfs/it /srv/nas/srv/data/it",
   },
-  "redis.service": {
-    works:
-      'for i in 1 2 3 4 5 6 7 8 9; do redis-cli SET a 1 && break; sleep 0.3; done; [ "$(redis-cli GET a)" = 1 ]',
+  {
+    name: "bind.mount",
+    edit: ["/srv/nas/data", "/mnt/nfs/shared"],
+    write: "echo bind >/mnt/data/it",
+    read: "grep bind /mnt/data/it && cmp /mnt/data/it /srv/nas/srv/data/shared/it",
   },
-  "backup.service": {
-    prepare:
-      "umask 077; echo RESTIC_PASSWORD=by-hand >/etc/restic.env; RESTIC_PASSWORD=by-hand restic init -r /srv/nas/backups",
-    works:
-      "systemctl show -P Result app-redis-backup.service | grep -x success; " +
-      "RESTIC_PASSWORD=by-hand restic -r /srv/nas/backups snapshots --json | grep short_id",
+  { name: "redis.service", write: "redis-cli SET a 1 | grep OK", read: "redis-cli GET a | grep -x 1" },
+  {
+    name: "redis.service",
+    edit: [/--set mount=.*=yes(.*)app-redis/s, "--set name=mounted --set port=6390$1mounted"],
+    write: "redis-cli -p 6390 SET a 2 | grep OK",
+    read: "redis-cli -p 6390 GET a | grep -x 2",
   },
-  "backup.timer": {
-    // Its service saves again without anybody asking.
-    works:
-      "before=$(systemctl show -P InvocationID app-redis-backup.service); for i in $(seq 100); do sleep 0.2; " +
-      '[ "$(systemctl show -P InvocationID app-redis-backup.service)" = "$before" ] || break; done; ' +
-      '[ "$(systemctl show -P InvocationID app-redis-backup.service)" != "$before" ]; systemctl stop app-redis-backup.timer',
+  {
+    name: "postgresql.service",
+    write: `${psql} 'CREATE TABLE t AS SELECT 42'`,
+    read: `${psql} 'TABLE t' | grep -x 42`,
   },
-  "restore.service": {
-    prepare:
-      "systemctl stop app-redis.service; while systemctl show -P ActiveState app-redis-backup.service | grep -q ^activating; do systemctl stop app-redis-backup.service; sleep 0.1; done; " +
-      "systemctl start mnt-data.mount; rm -rf /mnt/data/app-redis-data",
-    works:
-      'systemctl start app-redis.service; for i in 1 2 3 4 5 6 7 8 9; do [ "$(redis-cli GET a)" = 1 ] && exit; sleep 0.3; done; exit 1',
+  {
+    name: "mariadb.service",
+    write: "mariadb -e 'CREATE DATABASE d; CREATE TABLE d.t AS SELECT 42 AS n'",
+    read: "mariadb -Ne 'SELECT n FROM d.t' | grep -x 42",
   },
-  "redis-sentinel.service": { works: "redis-cli -p 26379 PING | grep PONG" },
-  "redis@.service": {
-    prepare: "systemctl stop app-redis.service",
-    works: "redis-cli ROLE | grep -x master; redis-cli -p 26379 SENTINEL CKQUORUM redis | grep ^OK",
+  {
+    name: "backup.service",
+    prepare: `umask 077; echo RESTIC_PASSWORD=by-hand >/etc/restic.env; ${restic} init`,
+    write: `${restic} snapshots --json | grep short_id`,
   },
-  "instance@.service": {
-    works:
-      "for i in 1 2 3 4 5 6 7 8 9; do journalctl -u hello@1.service | grep 'hello from 1' && exit; sleep 1; done; exit 1",
+  { name: "restore.service" },
+  {
+    name: "backup.timer",
+    read: `touch /var/lib/app-redis-data/rebooted; ${restic} --no-lock ls latest | grep rebooted`,
   },
-};
+  { name: "redis-sentinel.service", on: m2, read: "redis-cli -p 26379 SENTINEL CKQUORUM redis | grep ^OK" },
+  {
+    name: "redis@.service",
+    on: m2,
+    write: "redis-cli SET a 3 | grep OK",
+    read: "redis-cli ROLE | grep -x master && redis-cli GET a | grep -x 3",
+  },
+  { name: "instance@.service", on: m2, read: "journalctl -b -u hello@1.service | grep 'hello from 1'" },
+  { name: "gluster-brick.service", on: m2, read: "systemctl is-active gluster-brick.service" },
+  {
+    name: "gluster-volume.service",
+    on: m2,
+    edit: [/(--set bricks=\S+ )+/, `--set bricks=${m2.address}:/srv/nas/brick --set force=yes `],
+  },
+  {
+    name: "gluster.mount",
+    on: m2,
+    write: "echo gluster >/mnt/gluster/it",
+    read: "grep gluster /mnt/gluster/it && cmp /mnt/gluster/it /srv/nas/brick/it",
+  },
+  // These deploy to a cluster or need DRBD in the kernel, so they are only installed.
+  ...["apply.service", "drbd.service", "drbd-primary.service", "drbd.mount"].map((name) => ({
+    name,
+    on: m2,
+    edit: [/&&.*/, ""],
+  })),
+  { name: "apply.timer", on: m2, read: "journalctl -b -u apply.service | grep Starting" },
+];
 
 test.before(async () => {
-  mkdirSync(`${rig.storage.directory}/data`);
-  for (const template of templates) {
-    const { name, text } = renderTemplate(template, exampleSettings(template));
-    await shell('printf %s "$2" >"/etc/systemd/system/$1"', name, text);
-  }
-  await machine.exec("systemctl", "daemon-reload");
+  for (const machine of rig.machines) await shell(machine, "ln -s /opt/flotilla/bin/flotillactl /usr/bin/");
 });
 
-test("systemd-analyze verify accepts each", async () => {
-  const missing: string[] = [];
-  for (const [template, unit] of units) {
-    const said = await shell('systemd-analyze verify --man=no "$1" 2>&1 || true', unit);
-    const lines = said.split("\n").filter((line) => line !== "");
-    const isOurs = (name: string | undefined) => [...units.values()].some((one) => one === name);
-    const isMissing = (line: string) =>
-      /is not executable: No such file or directory$/.test(line) ||
-      (/Unit \S+ not found\.$/.test(line) && !isOurs(/Unit (\S+) not found/.exec(line)?.[1]));
-    const faults = lines.filter((line) => !isMissing(line));
-    assert.equal(faults, [], `${template}: ${faults.join("\n")}`);
-    missing.push(...lines.filter((line) => line.includes(unit)).map((line) => `${template}: ${line}`));
-  }
-  console.log(`${units.size} templates verified`);
-  for (const line of missing) console.log(`  not on this machine: ${line}`);
+test("every template for plain systemd has a case", () => {
+  assert.equal([...new Set(cases.map(({ name }) => name))].sort(), templates.map(({ name }) => name).sort());
 });
 
-test("each works by hand, with systemctl alone", async () => {
-  for (const [template, { prepare, works }] of Object.entries(known)) {
-    const unit = units.get(template);
-    assert.ok(unit, `${template} ships no more: take it from the list in this test`);
-    if (prepare !== undefined) await shell(prepare);
-    await shell('systemctl start "$1" || { systemctl status "$1"; exit 1; } >&2', unit ?? "");
-    await shell(works);
+for (const { name, on = m1, prepare, edit = ["", ""], write } of cases)
+  test(`the printed commands install ${name}`, async () => {
+    if (prepare) await shell(on, prepare);
+    const [, commands] = (await shell(on, `flotillactl templates ${name}`)).split("without a cluster:\n");
+    assert.not.match(await shell(on, `exec 2>&1; ${commands.replace(...edit)}`), "only a cluster");
+    if (write) await eventually(on, write);
+  });
+
+test("systemd-analyze accepts the units together", async () => {
+  for (const machine of rig.machines) {
+    const own = templates.filter((one) =>
+      cases.some(({ name, on = m1 }) => name === one.name && on === machine),
+    );
+    const output = await shell(
+      machine,
+      `systemd-analyze verify --man=no ${own.map(exampleUnit).join(" ")} 2>&1 || true`,
+    );
+    assert.equal(
+      output.split("\n").filter((line) => line !== "" && !line.includes("drbdadm is not executable")),
+      [],
+    );
   }
-  // It has the port that others may want.
-  await shell("systemctl stop app-redis.service");
-  const others = [...units].filter(([template]) => known[template] === undefined);
-  const reasons: string[] = [];
-  for (const [template, unit] of others) {
-    const said = await shell(
-      'timeout 10 systemctl start "$1" 2>&1 || journalctl -q -u "$1" -n 3 -o cat; systemctl stop --no-block "$1" 2>&1',
-      unit,
-    ).catch(String);
-    if (said.trim() !== "") reasons.push(`${template}: ${said.trim().split("\n").at(-1)}`);
-  }
-  console.log(`${units.size - reasons.length} of ${units.size} templates were started by hand`);
-  for (const reason of reasons) console.log(`  not started, ${reason}`);
+});
+
+test("the machines reboot without an ordering cycle", async () => {
+  await Promise.all(rig.machines.map((machine) => machine.reboot()));
+  for (const machine of rig.machines)
+    assert.not.match(await shell(machine, "journalctl -b _PID=1"), "ordering cycle");
+});
+
+for (const { name, on = m1, read } of cases)
+  if (read) test(`${name} works after the reboot`, () => eventually(on, read));
+
+test("restore.service brings lost data back", async () => {
+  await shell(m1, "systemctl stop app-redis-backup.timer app-redis-backup.service app-redis.service");
+  await shell(
+    m1,
+    "rm -r /var/lib/app-redis-data; systemctl start app-redis-restore.service app-redis.service",
+  );
+  await eventually(m1, "redis-cli GET a | grep -x 1");
 });
 
 test.run();
