@@ -1,4 +1,4 @@
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync } from "node:fs";
 import type { VolumeView } from "../../../src/features/volumes/routes/contract.ts";
 import { systemClock } from "../../../src/util/clock.ts";
 import type { Visit } from "../demo/counter.ts";
@@ -6,7 +6,7 @@ import { bootstrapCluster, type Cluster, unitFile } from "../rig/cluster.ts";
 import { installPackages } from "../rig/install.ts";
 import { type Machine, openRig, type Rig } from "../rig/rig.ts";
 import type { Outcome } from "./main.ts";
-import { addMariadbUser, createVisits, mariadbPackages } from "./mariadb.ts";
+import { startMariadb } from "./mariadb.ts";
 import { tellParts } from "./parts.ts";
 import { startProbes } from "./probe.ts";
 import { headline, outageFigure, say, show, until } from "./telling.ts";
@@ -23,7 +23,6 @@ const bricks = "/srv/gluster/mysql";
 const AIM_S = 8;
 /** A file that is being written all the while, as a database's log, is healed in between. */
 const REBUILD_MS_MAX = 300_000;
-const FIRST_START_MS_MAX = 600_000;
 
 async function raise(): Promise<{ rig: Rig; cluster: Cluster }> {
   headline("Three machines with systemd, sshd and glusterd, each also a member");
@@ -31,11 +30,10 @@ async function raise(): Promise<{ rig: Rig; cluster: Cluster }> {
   const rig = await openRig({
     name: process.env["FLOTILLA_RIG"] ?? "story",
     machines: 3,
-    packages: [...mariadbPackages, "glusterfs-server"],
+    packages: ["mariadb-server", "glusterfs-server"],
     binds: [{ from: "/dev/fuse", to: "/dev/fuse", isReadOnly: false }],
     say,
   });
-  await addMariadbUser(rig);
   const cluster = await bootstrapCluster(rig, (line, { stdout, stderr }) =>
     say(`$ ${line}\n${stderr}${stdout}`),
   );
@@ -56,19 +54,7 @@ async function startUnits(cluster: Cluster, directory: string): Promise<void> {
   await show(cluster, directory, "start", "--timeout=110", file("gluster-volume-mysql.service"));
   // Mounted everywhere, not only where it is needed: no mount has to wait for the machine that was lost.
   await show(cluster, directory, "start", file(mount));
-  // Its data directory is made on three disks, each file synced: minutes, where the host is busy.
-  const patient = readFileSync(unitFile(service), "utf8").replace(
-    /TimeoutStartSec=\d+/,
-    "TimeoutStartSec=600",
-  );
-  writeFileSync(file(service), patient);
-  await show(cluster, directory, "start", "--no-block", file(service));
-  const isActive = async () =>
-    (await cluster.unit(service).catch(() => undefined))?.observed.some(
-      ({ active }) => active === "active",
-    ) ?? false;
-  await until("MariaDB runs", isActive, FIRST_START_MS_MAX);
-  await createVisits(await cluster.home(service));
+  await startMariadb(cluster);
 }
 
 /** The volume as the cluster has it now; undefined while no leader is found. */
@@ -106,7 +92,7 @@ async function tellCopies(cluster: Cluster, since: number): Promise<number> {
 
 /** The checksum and name of each file in a machine's brick. */
 async function checksumsOf(machine: Machine): Promise<string[]> {
-  const script = `cd ${bricks}/data && find . -type f -exec md5sum {} +`;
+  const script = `cd ${bricks}/app-mariadb-data/data && find . -type f -exec md5sum {} +`;
   return (await machine.exec("sh", "-c", script)).trim().split("\n");
 }
 
@@ -117,7 +103,7 @@ async function endWhole(cluster: Cluster): Promise<boolean> {
   const copies = await Promise.all(cluster.rig.machines.map(checksumsOf));
   const differs = (line: string): boolean => copies.some((copy) => !copy.includes(line));
   for (const [index, copy] of copies.entries()) {
-    say(`${cluster.rig.machines[index]?.name}:${bricks}/data has ${copy.length} files`);
+    say(`${cluster.rig.machines[index]?.name}:${bricks}/app-mariadb-data/data has ${copy.length} files`);
     for (const line of copy.filter(differs)) say(`  differs: ${line}`);
   }
   return !copies.flat().some(differs);
@@ -129,7 +115,7 @@ export async function play(): Promise<Outcome> {
   await untilWhole(cluster);
   await listVolumes(cluster);
 
-  const { visits, observer } = await watchVisits(rig, "mariadb", `${where}/data`);
+  const { visits, observer } = await watchVisits(rig, "mariadb", `${where}/app-mariadb-data/data`);
   const victim = await cluster.home(service);
   const probes = await startProbes(rig.machines.filter((machine) => machine !== victim));
   await listMachines(cluster);

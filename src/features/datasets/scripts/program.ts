@@ -27,6 +27,7 @@ export const programs = new Map(
     mount: ["layout", "mount"],
     "restore-dump": [...restic, "ownership", "restore-dump"],
     "postgresql-start": ["ownership", "postgresql-start"],
+    "mariadb-start": ["ownership", "mariadb-start"],
     replica: ["replica"],
     "replica-check": ["restic", "replica", "replica-check"],
     request: ["request"],
