@@ -56,6 +56,7 @@ export const introducedIn = {
   "earlier-failures": 12,
   "slow-starts": 12,
   "sync-volumes": 12,
+  "volume-creation": 13,
   incidents: 13,
   "lost-writes": 13,
   repairs: 13,

@@ -1,16 +1,26 @@
 import { supports } from "../../core/format.ts";
+import type { Verdict } from "../../core/leader/queue.ts";
 import { closureOf } from "../../core/schedule/catalog.ts";
-import type { Refuse } from "../../core/schedule/constraint.ts";
+import type { Refusal, Refuse } from "../../core/schedule/constraint.ts";
 import { localData } from "../../core/schedule/exclusive.ts";
 import type { DecisionHooks } from "../../core/schedule/hooks.ts";
+import { placementRefusals, schedule } from "../../core/schedule/schedule.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { isBind } from "../../core/unit/mount.ts";
 import type { Unit } from "../../core/unit/unit.ts";
+import type { Driver } from "./options.ts";
 import type { StorageObservation } from "./scripts.ts";
 import type { Finding } from "./state.ts";
-import { detachedFrom, isAgreed, type StorageRecord, storageProblem } from "./state.ts";
+import {
+  detachedFrom,
+  isAgreed,
+  isNewVolume,
+  type StorageRecord,
+  storageProblem,
+  volumeOf,
+} from "./state.ts";
 
-/** The constraint that a refusal names while storage is being compared. */
+/** The constraint that a refusal names while storage is being compared or created. */
 export const storageConstraint = "storage";
 
 /** The source of a bind mount, if it can be compared between machines. A specifier such as `%H` makes it differ on purpose. */
@@ -41,6 +51,36 @@ export const bindsBelow = (
 /** The mount whose volume a driver attaches. */
 export const mountOfVolume = ({ state, catalog }: View, volume: string): string | undefined =>
   [...state.units.keys()].find((name) => catalog.get(name)?.volume?.driver?.volume === volume);
+
+interface NewVolume {
+  readonly driver: Driver;
+  readonly sizeBytes: number;
+}
+
+/** The volume of a mount, if it is still to be created. */
+function newVolumeOf({ state, catalog }: View, mount: string): NewVolume | undefined {
+  const { driver, sizeBytes } = catalog.get(mount)?.volume ?? {};
+  return driver && sizeBytes && isNewVolume(state, driver.volume) ? { driver, sizeBytes } : undefined;
+}
+
+/** The machine that would get the mount creates its volume, because an EBS volume belongs to that machine's zone. */
+export function decideCreation(view: View, mount: string): Verdict<NewVolume & { readonly machine: string }> {
+  const volume = newVolumeOf(view, mount);
+  if (!volume) return {};
+  const choice = schedule(view, mount, placementRefusals);
+  const isChosen = choice.kind === "place" && choice.decision.units.some(({ unit }) => unit === mount);
+  const machine = isChosen ? choice.decision.machine : view.state.placements.get(mount)?.machine;
+  return machine === undefined ? {} : { task: { ...volume, machine } };
+}
+
+function awaitedCreation(view: View, units: readonly string[]): Refusal | undefined {
+  const [volume] = units.flatMap((unit) => newVolumeOf(view, unit)?.driver.volume ?? []);
+  if (volume === undefined) return undefined;
+  const { problem } = volumeOf(view.state, volume);
+  return problem
+    ? { machine: null, constraint: "VolumeSize=", message: `${problem.code}: ${problem.message}` }
+    : { machine: null, constraint: storageConstraint, message: `creating volume ${volume}` };
+}
 
 /** Why a machine does not have the storage that a unit needs; undefined: no reason is known. */
 function lacksStorage(view: View, unit: string, machine: string): string | undefined {
@@ -168,10 +208,10 @@ export const hooks: DecisionHooks = {
     if (lacking !== undefined) refuse("What=", lacking);
   },
   checkGroup: refuseByLocalData,
-  // The first placement waits until the machines have been compared.
+  // The first placement waits until the machines have been compared, and new volumes created.
   delayPlacement: (view, units) => {
     const what = unprovenStorage(view, units);
-    if (what === undefined) return undefined;
+    if (what === undefined) return awaitedCreation(view, units);
     const message = `verifying that ${what} is shared by all machines`;
     return { machine: null, constraint: storageConstraint, message };
   },

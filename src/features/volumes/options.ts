@@ -3,6 +3,7 @@ import type { OptionHooks } from "../../core/unit/hooks.ts";
 import { isDevice, type Mount } from "../../core/unit/mount.ts";
 import type { FlotillaOption } from "../../core/unit/option.ts";
 import { type Item, lastOf, type ParseContext, placeOf } from "../../core/unit/parse-context.ts";
+import { parseSize } from "../../core/unit/values.ts";
 import { FlotillaError } from "../../util/error.ts";
 
 /** Which machines may mount the storage: many at once, one at a time, or only the one that has the data. */
@@ -28,6 +29,8 @@ interface Volume {
   readonly driver: Driver | undefined;
   /** The driver that reports the replicas, even if it attaches nothing. */
   readonly copies: Driver | undefined;
+  /** The size with which the driver creates it. */
+  readonly sizeBytes?: number;
 }
 
 /** The device of an attached volume on its machine. */
@@ -44,6 +47,8 @@ const accesses: readonly Access[] = ["shared", "exclusive", "local"];
 const LIMIT_S_DEFAULT = 60;
 /** In seconds. Attaching rarely takes longer than a minute, so more than an hour is a mistake. */
 const LIMIT_S_MAX = 3600;
+/** A smaller size probably lacks its suffix. */
+const SIZE_BYTES_MIN = 16 * 1024 * 1024;
 
 /**
  * Reads Access=, Driver= and Volume= of a mount unit. By default global mounts are shared and others exclusive; an exclusive
@@ -58,6 +63,7 @@ function readVolume(
   const stated = lastOf(ctx, section, "Access");
   const named = readDriver(ctx);
   const driver = mount && isServed(mount.what) ? undefined : named;
+  const size = readSize(ctx, mount, driver);
   const first = stated ?? lastOf(ctx, section, "Driver");
   const refuse = (message: string, hint: string) =>
     new FlotillaError("volume-access-invalid", message, { at: placeOf(ctx, first?.line ?? 0), hint });
@@ -93,6 +99,7 @@ function readVolume(
     resources: driver ? [`volume ${driver.volume}`] : resourcesOf(mount, access, isGlobal),
     driver,
     copies: named,
+    ...size,
   };
 }
 
@@ -133,6 +140,34 @@ function readDriver(ctx: ParseContext): Driver | undefined {
       `specify whole seconds, from 1 to ${LIMIT_S_MAX}`,
     );
   return { name: driver.text, volume: volume.text, limitS };
+}
+
+function readSize(
+  ctx: ParseContext,
+  mount: Mount | undefined,
+  driver: Driver | undefined,
+): Pick<Volume, "sizeBytes"> {
+  const size = lastOf(ctx, section, "VolumeSize");
+  if (size === undefined) return {};
+  const refuse = (message: string, hint: string) =>
+    new FlotillaError("volume-driver-invalid", message, { at: placeOf(ctx, size.line), hint });
+  const byHand = "remove VolumeSize= and create the volume yourself";
+  if (!mount || (driver?.name !== "loop" && driver?.name !== "ebs"))
+    throw refuse(
+      "VolumeSize= requires Driver=loop or Driver=ebs in a mount unit",
+      `set Driver= and Volume=, or ${byHand}`,
+    );
+  if (driver.name === "ebs" && driver.volume.startsWith("vol-"))
+    throw refuse(
+      `VolumeSize= cannot be used with Volume=${driver.volume}, because EC2 chooses the ID of a new volume`,
+      "use a name, such as Volume=db, or remove VolumeSize=",
+    );
+  if (!["", "auto", "ext4"].includes(mount.fsType))
+    throw refuse(`VolumeSize= cannot be used with Type=${mount.fsType}`, `set Type=ext4, or ${byHand}`);
+  const sizeBytes = parseSize(size.text) ?? 0;
+  if (sizeBytes < SIZE_BYTES_MIN)
+    throw refuse(`invalid value: VolumeSize=${size.text}`, "specify at least 16M, for example 512M or 20G");
+  return { sizeBytes };
 }
 
 /** A server provides it, as in `m1:/volume`, so nothing is attached. */
@@ -177,10 +212,19 @@ const options: readonly FlotillaOption[] = [
       "The ID by which the driver identifies the volume. Only one mount unit in the cluster can use a volume.",
   },
   {
+    name: "VolumeSize",
+    value: "SIZE",
+    format: 13,
+    meaning:
+      "With Driver=loop or Driver=ebs: create the volume with this size, such as 20G, at its first use, and " +
+      "format it with ext4. An existing volume is neither formatted nor resized. A volume that the cluster " +
+      "has had is never created again, even after its mount unit was destroyed. Default: the volume must exist.",
+  },
+  {
     name: "DriverTimeout",
     value: "SECONDS",
     meaning:
-      "The timeout for attaching or detaching the volume. When it expires, the driver is killed and the step fails. Default: 60.",
+      "The timeout for creating, attaching or detaching the volume. When it expires, the driver is killed and the step fails. Default: 60.",
   },
 ];
 

@@ -165,7 +165,7 @@ const stillMounted = 123;
 export const tookTooLong = 137;
 
 /**
- * Asks a driver something over SSH: `VERB DRIVER VOLUME MOUNT SECONDS TEXT [OWNER BOOT UNTIL STALE]`. TEXT is the driver
+ * Asks a driver something over SSH: `VERB DRIVER VOLUME MOUNT SECONDS TEXT [OWNER BOOT UNTIL STALE SIZE]`. TEXT is the driver
  * if it comes with Flotilla, else empty. UNTIL is the time limit on the machine's clock, in centiseconds. A second question
  * of one kind is refused while the first still runs, even if nothing can kill that. A volume that is mounted on this machine
  * is not detached from it.
@@ -180,8 +180,9 @@ export const askScript = shellScript("features/volumes/scripts/ask.sh", {
   STILL_MOUNTED: stillMounted,
 });
 
-/** `owner` asks who has the volume; `detach` takes it from OWNER, whose release is proven. */
+/** `owner` asks who has the volume; `detach` takes it from OWNER, whose release is proven; `create` creates it unless it exists. */
 type DriverCall =
+  | { readonly verb: "create"; readonly sizeBytes: number }
   | { readonly verb: "owner" }
   | { readonly verb: "detach"; readonly owner: string; readonly until: ClockDeadline };
 
@@ -210,7 +211,9 @@ export async function callDriver(
   question: DriverQuestion,
   call: DriverCall,
 ): Promise<DriverAnswer> {
-  const more = call.verb === "detach" ? [call.owner, call.until.bootId, String(call.until.atCs)] : [];
+  const more =
+    call.verb === "detach" ? [call.owner, call.until.bootId, String(call.until.atCs)] : ["", "", ""];
+  if (call.verb === "create") more.push("", String(call.sizeBytes));
   try {
     return interpretCall(await runDriver(connection, call.verb, question, more), question, call);
   } catch (error) {

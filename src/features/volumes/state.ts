@@ -165,6 +165,8 @@ interface VolumeRecord {
   readonly detaching: Detachment | null;
   /** False after the state was restored from another cluster, until this cluster has attached the volume. */
   readonly isOurs: boolean;
+  /** It has been neither created nor attached yet, so it holds no data. Records of earlier formats never have this. */
+  readonly isNew?: true;
 }
 
 export interface VolumeProblem {
@@ -193,11 +195,38 @@ function volumesOfOldCluster(old: ClusterState): Map<string, VolumeRecord> {
   const attached = [...old.units.keys()].flatMap((unit) => volumeOfUnit(unit) ?? []);
   const volumes = new Set([...old.volumes.keys(), ...attached]);
   const what = { confirmed: [], steps: {}, isOurs: false };
-  return new Map([...volumes].map((volume) => [volume, { ...volumeOf(old, volume), ...what }]));
+  return new Map([...volumes].map((volume) => [volume, { ...asExisting(volumeOf(old, volume)), ...what }]));
 }
 
-export const volumeOf = ({ volumes }: ClusterState, volume: string): VolumeRecord =>
-  volumes.get(volume) ?? emptyRecord;
+export const volumeOf = (state: ClusterState, volume: string): VolumeRecord =>
+  state.volumes.get(volume) ??
+  (supports(state, "volume-creation") ? { ...emptyRecord, isNew: true } : emptyRecord);
+
+/** Whether the volume may be created. Its record outlives the mount unit, so this never becomes true again. */
+export const isNewVolume = (state: ClusterState, volume: string): boolean =>
+  volumeOf(state, volume).isNew === true;
+
+const asExisting = ({ isNew: _, ...record }: VolumeRecord): VolumeRecord => record;
+
+interface Provisioning {
+  readonly volume: string;
+  /** The machine that the driver ran on. */
+  readonly machine: string;
+  /** False if the volume already existed, or if there is a problem. */
+  readonly isCreated: boolean;
+  readonly problem: VolumeProblem | null;
+}
+
+/** Records the result of a driver's `create`. */
+function noteProvisioned(ctx: ApplyContext, { volume, machine, isCreated, problem }: Provisioning): Answer {
+  if (!isNewVolume(ctx.state, volume)) return refused("stale-decision", `volume ${volume} already exists`);
+  change(ctx.state, volume, (record) => ({ ...(problem ? record : asExisting(record)), problem }));
+  const unit = attachUnitName(volume);
+  ctx.changes.units.add(unit);
+  if (isCreated || problem)
+    ctx.tell({ kind: "volume", step: "created", unit, machine, volume, by: machine, problem });
+  return done();
+}
 
 function change(state: ClusterState, volume: string, next: (record: VolumeRecord) => VolumeRecord): void {
   state.volumes.set(volume, next(volumeOf(state, volume)));
@@ -231,6 +260,7 @@ function noteReleased({ state }: ApplyContext, { unit, machine }: Placement, pro
     // Only after a clean stop are all steps known.
     holder: proof.kind === "stopped" ? record.holder : machine,
   }));
+  if (proof.kind !== "stopped") change(state, volume, asExisting);
 }
 
 /** Either start may attach the volume without the leader observing it. */
@@ -280,7 +310,7 @@ function noteStep(ctx: ApplyContext, step: VolumeStep): Answer {
   const line = `${what} ${machine}`;
   if (steps[unit] === line && problem === null) return done();
   change(ctx.state, volume, (record) => ({
-    ...record,
+    ...(what === attached ? asExisting(record) : record),
     steps: { ...record.steps, [unit]: line },
     ...(unit === attachUnitName(volume) ? { problem, ...ownershipAfter(ctx.state, step) } : {}),
   }));
@@ -555,7 +585,7 @@ export type ReplicaChange = { name: string } & (
 interface VolumeEvents {
   volume: UnitOnMachine & { volume: string; problem: VolumeProblem | null } & (
       | { step: "unit"; state: string }
-      | { step: "detaching" | "detached"; by: string }
+      | { step: "created" | "detaching" | "detached"; by: string }
     );
   "volume-released": OfUnit & { volume: string; owner: string; operator: string };
   copies: OfUnit &
@@ -573,6 +603,8 @@ export const volumeWording: Wording<keyof VolumeEvents> = {
     const why = problem === null ? "" : `: ${problem.code}: ${problem.message}`;
     if (event.step === "unit")
       return `volume ${volume}: ${unit} is ${event.state} on machine ${machine}${why}`;
+    if (event.step === "created")
+      return `volume ${volume} ${problem ? "could not be" : "was"} created by machine ${event.by}${why}`;
     if (event.step === "detaching")
       return `volume ${volume} is unused: machine ${event.by} is detaching it from ${machine}`;
     if (problem !== null) return `volume ${volume} could not be detached${why}`;
@@ -613,6 +645,7 @@ const commands = {
   "release-volume": request(releaseVolume),
   "volume-detaching": decision(beginDetachment),
   "volume-detached": decision(endDetachment),
+  "volume-provisioned": decision(noteProvisioned, { format: 13 }),
   copies: decision(noteCopies),
   storage: decision(noteStorage, { format: 4 }),
 };

@@ -3,7 +3,7 @@ import { mkdirSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { addDisks, shareCopyKey } from "../../e2e/fixtures/local-disks.ts";
-import { createVolumeImage } from "../../e2e/fixtures/volume-image.ts";
+import { detachLeftDevices } from "../../e2e/fixtures/volume-image.ts";
 import { waitUntil } from "../rig/process.ts";
 import { urlOf } from "./clients.ts";
 import { importImage } from "./compose.ts";
@@ -36,7 +36,7 @@ export const prepareStorage: Record<Storage, (site: Site) => Promise<void>> = {
   bind: (site) => render(site, "bind.mount", ...sets("what=/srv/nas/db", WHERE)),
   nfs: (site) => render(site, "nfs.mount", ...sets(`server=${site.rig.hostAddress}`, "export=/db", WHERE)),
   volume: async (site) => {
-    createVolumeImage(volumeImage(site.rig), "4G");
+    process.prependListener("exit", () => detachLeftDevices(volumeImage(site.rig)));
     writeMount(
       site,
       "What=/run/flotilla-volumes/db",
@@ -44,6 +44,7 @@ export const prepareStorage: Record<Storage, (site: Site) => Promise<void>> = {
       "[X-Flotilla]",
       "Driver=loop",
       "Volume=db",
+      "VolumeSize=4G",
     );
   },
   gluster: async (site) => {

@@ -1,5 +1,5 @@
 import { sleep, systemClock } from "../../../src/util/clock.ts";
-import { createVolumeImage, detachLeftDevices } from "../../e2e/fixtures/volume-image.ts";
+import { detachLeftDevices } from "../../e2e/fixtures/volume-image.ts";
 import type { Visit } from "../demo/counter.ts";
 import type { stores } from "../demo/store.ts";
 import { areAllReady, bootstrapCluster, type Cluster, unitFile } from "../rig/cluster.ts";
@@ -34,7 +34,8 @@ async function raise({ volume, packages }: Database): Promise<{ rig: Rig; cluste
   await installPackages(say);
   const name = process.env["FLOTILLA_RIG"] ?? "story";
   const rig = await openRig({ name, machines: 3, packages, say });
-  const image = createVolumeImage(`${rig.storage.directory}/volumes/${volume}.img`, "512M");
+  const image = `${rig.storage.directory}/volumes/${volume}.img`;
+  process.prependListener("exit", () => detachLeftDevices(image));
   const cluster = await bootstrapCluster(rig, (line, { stdout, stderr }) =>
     say(`$ ${line}\n${stderr}${stdout}`),
   );
@@ -44,7 +45,7 @@ async function raise({ volume, packages }: Database): Promise<{ rig: Rig; cluste
 const listVolumes = (cluster: Cluster) => show(cluster, unitFile("").slice(0, -1), "list-volumes");
 
 async function startDatabase(cluster: Cluster, { title, volume, start }: Database): Promise<void> {
-  headline(`${title} on a volume: an image with ext4, which driver loop attaches to one machine at a time`);
+  headline(`${title} on a volume: driver loop creates it, and attaches it to one machine at a time`);
   await show(cluster, unitFile("").slice(0, -1), "submit", unitFile(`mnt-${volume}.mount`));
   await start(cluster);
   await listVolumes(cluster);

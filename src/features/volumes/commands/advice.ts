@@ -3,7 +3,7 @@ const advice: Readonly<Record<string, string>> = {
   "volume-held":
     "detach the volume from its owner; if the owner is powered off, run flotillactl volume release VOLUME --confirm-dead",
   "volume-missing":
-    "create the volume in the driver's storage, or correct Volume=; the cluster retries automatically",
+    "mount the driver's storage, restore or create the volume there, or correct Volume=; VolumeSize= creates only a volume that never existed; the cluster retries automatically",
   "volume-busy":
     "run fuser -vm MOUNTPOINT on the machine and stop the processes that use the volume; then start, move or unload the units that need it",
   "data-elsewhere":

@@ -22,6 +22,7 @@ import {
   leftOn,
   volumeOf,
 } from "../state.ts";
+import { createProvisioner } from "./creation.ts";
 
 /** Delay before the first try, in milliseconds: if another machine gets the volume, its driver takes it from the old one. */
 const WAIT_MS = 2_000;
@@ -159,7 +160,7 @@ const stepNames: Readonly<Record<string, readonly [attach: string, mount: string
   failed: ["not attached", "not mounted", "failed"],
 };
 
-/** Follows volumes with drivers: records each step, for the events, and detaches volumes from lost machines. */
+/** Follows volumes with drivers: creates them, records each step, for the events, and detaches volumes from lost machines. */
 export function createVolumes(context: LeaderContext): Part {
   const { view, log, controllers } = context;
   /** The last state of each of these units on each machine. */
@@ -201,16 +202,19 @@ export function createVolumes(context: LeaderContext): Part {
     const found = volumeUseOf(view, unit);
     if (found) for (const [machine, controller] of controllers) observeOn(machine, controller, unit, found);
   };
+  const provisioner = createProvisioner(context);
   const leftovers = createQueue(context, detachLeftovers(context));
   leftovers.look(view.state.volumes.keys());
   return {
     look: (units) => {
       if (isOver) return;
       for (const unit of units) look(unit);
+      provisioner.look(units);
       leftovers.look([...units].flatMap((unit) => volumeOfUnit(unit) ?? []));
     },
     end: () => {
       isOver = true;
+      provisioner.end();
       leftovers.end();
     },
   };

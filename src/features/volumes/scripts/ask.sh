@@ -1,5 +1,5 @@
 verb=$1 driver=$2 volume=$3 mount=$4 limit=$5 text=$6 owner=$7 boot=$8 until=$9 shipped=
-export FLOTILLA_STALE=${10}
+export FLOTILLA_STALE=${10} FLOTILLA_SIZE=${11}
 umask 022
 mkdir -p @VOLUME_DIRECTORY@
 export PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C

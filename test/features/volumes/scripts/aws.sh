@@ -2,6 +2,8 @@
 # Stand-in for the aws command line: one volume whose attachment is in the file $CLOUD, as "INSTANCE STATE DEVICE TAG". It
 # answers in the words of the real one (aws-cli/2, --output text), and takes two looks to attach and to detach.
 echo "$*" >>"$CLOUD.calls"
+# The call whose number is in $CLOUD.lost takes effect, but its answer is lost.
+[ ! -e "$CLOUD.lost" ] || [ "$(wc -l <"$CLOUD.calls")" != "$(cat "$CLOUD.lost")" ] || trap 'exit 255' EXIT
 option() { local want=$1; shift; while [ $# -gt 0 ]; do [ "$1" = "$want" ] && { echo "$2"; return; }; shift; done; }
 [ ! -e "$CLOUD.warning" ] || cat "$CLOUD.warning" >&2
 read -r instance state device tag <"$CLOUD"
@@ -13,7 +15,25 @@ keep() { echo "$instance $state $device $tag" >"$CLOUD"; }
 # The query language, JMESPath, has no backslash outside literals.
 [[ $(option --query "$@") != *\\* ]] || { echo "Bad value for --query: Bad jmespath expression: Unknown token" >&2; exit 252; }
 case $2 in
+  describe-instances) echo test-1a ;;
+  # $CLOUD.named has a line "ID STATE FORMAT_TAG" for each volume with the name. A repeated token creates none.
+  create-volume)
+    token=$(option --client-token "$@")
+    if [ -z "$token" ] || ! grep -qsxF "$token" "$CLOUD.tokens"; then
+      echo "$token" >>"$CLOUD.tokens"
+      if [[ $* == *Key=flotilla-format,Value=pending* ]]; then format=pending; else format=None; fi
+      echo "vol-1 creating $format" >>"$CLOUD.named"
+    fi
+    ;;
+  delete-tags) [[ $* != *Key=flotilla-format* ]] || sed -i s/pending/None/ "$CLOUD.named" ;;
   describe-volumes)
+    if [[ $* == *tag:flotilla-volume* ]]; then
+      # EC2 is eventually consistent: with $CLOUD.late, one listing lacks the volume.
+      if [ -e "$CLOUD.late" ]; then rm "$CLOUD.late"
+      elif [ -e "$CLOUD.named" ]; then tr ' ' '\t' <"$CLOUD.named"; sed -i s/creating/available/ "$CLOUD.named"
+      fi
+      exit 0
+    fi
     [[ $* == *attachment.instance-id* ]] && { cat "$CLOUD.others" 2>/dev/null; [ "$instance" = "$EBS_INSTANCE" ] && echo "$device"; exit 0; }
     if [[ $* == *MultiAttachEnabled* ]]; then
       if [ -e "$CLOUD.multi" ]; then printf 'True\t'; else printf 'False\t'; fi

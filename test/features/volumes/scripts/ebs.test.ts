@@ -1,36 +1,53 @@
 import { spawnSync } from "node:child_process";
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { ebsDriver } from "../../../../src/features/volumes/scripts.ts";
+import { missing, testUnless } from "../../../needs.ts";
 
 // The driver against a stand-in for the aws command line, with a directory in place of /dev: its files are no devices.
 const directory = mkdtempSync(join(tmpdir(), "ebs-"));
 const cloud = join(directory, "cloud");
 const devices = join(directory, "dev");
+const disk = join(devices, "xvdf");
 const machines = { m1: "i-1", m2: "i-2" } as const;
 
 test.before(() => {
   mkdirSync(devices);
-  writeFileSync(join(devices, "xvdf"), "");
   copyFileSync(new URL("aws.sh", import.meta.url).pathname, join(directory, "aws"));
-  const text = ebsDriver.replaceAll("/dev/xvd", `${devices}/xvd`).replaceAll("-b ", "-e ");
+  const text = ebsDriver
+    .replaceAll("/dev/xvd", `${devices}/xvd`)
+    .replaceAll("-b ", "-e ")
+    .replaceAll("nap 0.5", ":");
   writeFileSync(join(directory, "driver"), text);
 });
 test.after(() => rmSync(directory, { recursive: true }));
-test.before.each(() => {
+test.before.each(reset);
+
+function reset() {
   writeFileSync(cloud, "None None None None\n");
   writeFileSync(`${cloud}.calls`, "");
-  for (const fault of ["hung", "multi", "warning", "others"]) rmSync(`${cloud}.${fault}`, { force: true });
-});
+  for (const fault of ["hung", "multi", "warning", "others", "named", "tokens", "late", "lost"])
+    rmSync(`${cloud}.${fault}`, { force: true });
+  writeFileSync(disk, "");
+  truncateSync(disk, 16 << 20);
+}
 
 const calls = () => readFileSync(`${cloud}.calls`, "utf8");
 function driver(machine: keyof typeof machines, verb: string, volume = "vol-1", ...more: string[]) {
   const env = {
-    ...{ PATH: `${directory}:${process.env["PATH"]}`, CLOUD: cloud },
-    ...{ EBS_INSTANCE: machines[machine], FLOTILLA_MACHINE: machine },
+    ...{ PATH: `${directory}:${process.env["PATH"]}:/sbin`, CLOUD: cloud },
+    ...{ EBS_INSTANCE: machines[machine], FLOTILLA_MACHINE: machine, FLOTILLA_SIZE: `${1.5 * 2 ** 30}` },
   };
   const run = spawnSync("bash", [join(directory, "driver"), verb, volume, ...more], {
     env,
@@ -108,6 +125,49 @@ test("a device name is taken in either spelling", () => {
   writeFileSync(`${cloud}.others`, "/dev/xvdf\t/dev/sdg\txvdh\n");
   writeFileSync(join(devices, "xvdi"), "");
   assert.is(driver("m1", "attach").said, join(devices, "xvdi"));
+});
+
+const testWithMkfs = testUnless(missing("/sbin/mkfs.ext4", "/sbin/blkid"));
+const named = () => readFileSync(`${cloud}.named`, "utf8");
+const uuid = () => spawnSync("/sbin/blkid", ["-p", "-ovalue", "-sUUID", disk], { encoding: "utf8" }).stdout;
+
+testWithMkfs("a named volume is created and formatted once, whichever answer is lost", () => {
+  const firstUse = () => ["create", "attach"].every((verb) => driver("m1", verb, "db").status === 0);
+  assert.ok(firstUse());
+  assert.match(calls(), /create-volume --availability-zone test-1a --size 2 /);
+  const count = calls().trimEnd().split("\n").length;
+  for (let lost = 1; lost <= count; lost++) {
+    reset();
+    writeFileSync(`${cloud}.lost`, `${lost}`);
+    assert.not.ok(firstUse(), `call ${lost}`);
+    const formatted = uuid();
+    writeFileSync(`${cloud}.late`, "");
+    assert.ok(firstUse(), `call ${lost}`);
+    assert.is(named(), "vol-1 available None\n");
+    assert.match(uuid(), formatted || /\w/);
+  }
+});
+
+testWithMkfs("a file system is kept, even if the volume still has the tag of an unformatted one", () => {
+  spawnSync("/sbin/mkfs.ext4", ["-q", disk]);
+  const before = readFileSync(disk);
+  writeFileSync(`${cloud}.named`, "vol-1 available pending\n");
+  assert.is(driver("m1", "attach", "db").status, 0);
+  assert.ok(readFileSync(disk).equals(before));
+});
+
+test("a volume without that tag is not formatted, even if it has no file system", () => {
+  writeFileSync(`${cloud}.named`, "vol-1 available None\n");
+  for (const verb of ["create", "attach"]) assert.is(driver("m1", verb, "db").status, 0);
+  assert.ok(readFileSync(disk).equals(Buffer.alloc(16 << 20)));
+  assert.not.match(calls(), "create-volume");
+});
+
+test("a name must belong to exactly one volume", () => {
+  assert.is(driver("m1", "attach", "db").status, 2);
+  writeFileSync(`${cloud}.named`, "vol-1 available None\nvol-2 available None\n");
+  for (const verb of ["create", "attach"]) assert.match(driver("m1", verb, "db").problem, "several volumes");
+  assert.not.match(calls(), /(create|attach)-volume/);
 });
 
 test.run();

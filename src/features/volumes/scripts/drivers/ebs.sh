@@ -1,8 +1,8 @@
 #!/bin/bash
 # Flotilla's volume driver "ebs": an EBS volume, by the command line "aws" with the machine's own credentials
 # (an instance profile, or variables in /etc/flotilla/drivers/ebs.env). EBS_INSTANCE overrides what the hardware says.
-verb=$1 volume=$2 owner=$3
-case $verb in owner | attach | detach) ;; *) exit 4 ;; esac
+verb=$1 volume=$2 owner=$3 format=''
+case $verb in create | owner | attach | detach) ;; *) exit 4 ;; esac
 nap() { read -r -t "$1" <> <(:); }
 me=${EBS_INSTANCE:-$(cat /sys/devices/virtual/dmi/id/board_asset_tag 2>/dev/null)}
 [[ $me == i-* ]] || { echo "cannot determine the EC2 instance ID of this machine: set EBS_INSTANCE" >&2; exit 1; }
@@ -37,6 +37,45 @@ free_name() {                              # a device name that no other volume 
   exit 1
 }
 
+# Sets $id, $phase and $format for the volume whose tag has the name $volume. Fails if there is none.
+find_named() {
+  local found
+  found=$(ec2 describe-volumes --filters "Name=tag:flotilla-volume,Values=$volume" \
+    --query 'Volumes[].[VolumeId, State, Tags[?Key==`flotilla-format`]|[0].Value]') || exit
+  [[ $found != *$'\n'* ]] || { echo "several volumes have the tag flotilla-volume=$volume: remove it from all but one" >&2; exit 1; }
+  read -r id phase format <<<"$found"
+  [ -n "$id" ]
+}
+
+# A listing may lack a recent volume. The client token keeps EC2 from creating a second one.
+create() {
+  local zone token
+  if ! find_named; then
+    zone=$(ec2 describe-instances --instance-ids "$me" --query 'Reservations[0].Instances[0].Placement.AvailabilityZone') || exit
+    token=$(sha256sum <<<"flotilla-volume $volume") || exit 1
+    ec2 create-volume --availability-zone "$zone" --size $(((FLOTILLA_SIZE + 2 ** 30 - 1) / 2 ** 30)) --volume-type gp3 \
+      --client-token "${token%% *}" --tag-specifications \
+      "ResourceType=volume,Tags=[{Key=Name,Value=$volume},{Key=flotilla-volume,Value=$volume},{Key=flotilla-format,Value=pending}]" >/dev/null || exit
+    echo created
+  fi
+  until find_named && [ "$phase" != creating ]; do nap 0.5; done
+  case $phase in available | in-use) ;; *) echo "$id is in the state $phase" >&2; exit 1 ;; esac
+}
+
+# The tag is removed before the first mount. A listing may still show it, so a device with any signature is left alone. mkfs.ext4
+# writes its signature last, so an interrupted run is repeated. blkid exits with 2 also if it cannot read.
+format_once() {
+  head -c 1M "$1" >/dev/null || return
+  blkid -p "$1" >/dev/null
+  case $? in 0) ;; 2) mkfs.ext4 -q "$1" >&2 || return ;; *) return 1 ;; esac
+  sync "$1" && ec2 delete-tags --resources "$volume" --tags Key=flotilla-format >/dev/null
+}
+
+[ "$verb" != create ] || { create; exit; }
+if [[ $volume != vol-* ]]; then
+  find_named || { echo "no volume has the tag flotilla-volume=$volume" >&2; exit 2; }
+  volume=$id
+fi
 look
 case $verb in
   owner)
@@ -56,6 +95,7 @@ case $verb in
       [ "$instance" = None ] || [ "$instance" = "$me" ] || { echo "the volume was attached to $instance instead" >&2; exit 3; }
       nap 0.5
     done
+    [ "$format" != pending ] || format_once "$(node)" || exit 1
     ;;
   detach)
     from=$owner

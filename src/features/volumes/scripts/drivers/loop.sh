@@ -3,9 +3,44 @@
 verb=$1 volume=$2 owner=$3
 directory=${LOOP_DIRECTORY:-/srv/nas/volumes}
 image=$directory/$volume.img record=$directory/$volume.owner
+lock() { exec 9>>"$directory/$volume.lock" && flock -w 20 9 || { echo "$image is locked by another process" >&2; exit 1; }; }
+
+# An image below an unmounted share would land on this machine's own disk.
+is_on_share() {
+  local path
+  path=$(readlink -e "$directory")
+  while [ -n "${path#/}" ]; do
+    mountpoint -q "$path" && return
+    [ "$(systemctl show -P LoadState -- "$(systemd-escape --path --suffix=mount "$path")")" != loaded ] || break
+    path=${path%/*}
+  done
+  return 1
+}
+
+# The image gets its name only when it is complete. Each attempt has its own file, because an isolated machine can lose its lock.
+create() {
+  local new
+  [ -f "$image" ] && return
+  if mountpoint -q "$(dirname "$directory")"; then mkdir -p "$directory" || return; fi
+  is_on_share || { echo "$directory is missing or not on a mounted file system: mount the share, and create the directory" >&2; return 1; }
+  lock
+  [ -f "$image" ] && return
+  if [ -e "$record" ] || [ -L "$image" ]; then echo "$image existed before, and is not created again" >&2; exit 2; fi
+  rm -f "$image"+new.??????
+  new=$(mktemp "$image+new.XXXXXX") || return
+  truncate -c -s "$FLOTILLA_SIZE" "$new" && mkfs.ext4 -q "$new" >&2 && sync "$new" && mv -nT "$new" "$image" && [ ! -e "$new" ] &&
+    echo created && return
+  rm -f "$new"
+  return 1
+}
+
+if [ "$verb" = create ]; then
+  create && sync -d "$directory" "$directory/.." || exit 1
+  exit 0
+fi
 case $verb in owner | attach | detach) ;; *) exit 4 ;; esac
 [ -f "$image" ] || { echo "$image does not exist" >&2; exit 2; }
-exec 9>>"$directory/$volume.lock" && flock -w 20 9 || { echo "$image is locked by another process" >&2; exit 1; }
+lock
 who= boot= device=
 { read -r who boot device <"$record"; } 2>/dev/null
 
