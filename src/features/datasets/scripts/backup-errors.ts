@@ -163,7 +163,7 @@ const explanations: readonly Explanation[] = [
   },
   {
     code: "backup-store-denied",
-    says: /Access ?Denied|SignatureDoesNotMatch|InvalidAccessKeyId|401 Unauthorized|403 Forbidden|Host key verification failed|Permission denied \(/i,
+    says: /Access ?Denied|SignatureDoesNotMatch|InvalidAccessKeyId|signature we calculated|Access Key Id you provided|401 Unauthorized|403 Forbidden|Host key verification failed|Permission denied \(/i,
     message: "the storage backend denied access",
     hint: "check the backend credentials in the unit's secret file; for SFTP, check the SSH key and the host key",
   },
@@ -216,7 +216,7 @@ const explanations: readonly Explanation[] = [
   },
   {
     code: "backup-unreachable",
-    says: /unable to open (config file|repository)|create repository at|unable to create lock|unable to start the sftp session|error talking HTTP|backup-silent:|connection refused|connection reset|connection timed out|network is unreachable|no such host|no route to host|i\/o timeout|Is there a repository|repository does not exist|permission denied/i,
+    says: /unable to open (config file|repository)|create repository at|unable to create lock|unable to start the sftp session|error talking HTTP|backup-silent:|connection refused|connection reset|connection timed out|network is unreachable|no such host|no route to host|i\/o timeout|Is there a repository|(repository|bucket) does not exist|permission denied/i,
     message: "the repository is unreachable or does not exist",
     hint: "create a new repository with flotillactl backup init; for an existing repository, check that the machine can reach its storage",
   },

@@ -44,10 +44,24 @@ restore_snapshot() {
   restic restore "$@"
 }
 
+# restic 0.18 retries for 15 minutes even if S3 has rejected the key or has no such bucket. sed quits at that answer, and restic's
+# next message then ends it with SIGPIPE.
+restic_until_refused() {
+  case ${RESTIC_REPOSITORY:-} in s3:*) ;; *) restic "$@"; return ;; esac
+  refusal='returned error, retrying.*(signature we calculated|Access Key Id you provided|bucket does not exist)'
+  {
+    status=$({
+      { if restic "$@" 2>&1 >&5; then echo 0 >&6; else echo $? >&6; fi; } |
+        sed -uE "/$refusal/ { s/.*retrying after [^ ]*/Fatal:/; q; }" >&2
+    } 6>&1)
+  } 5>&1
+  return "${status:-1}"
+}
+
 # Runs a restic command that only reads metadata, and therefore must answer soon.
 query() (
   export BACKUP_LIMIT="timeout 60"
-  restic "$@" && exit
+  restic_until_refused "$@" && exit
   [ $? != 124 ] || fail backup-silent "the storage backend is not responding"
   exit 1
 )
@@ -100,7 +114,7 @@ expect_mounted() {
 # Creates a missing repository. restic refuses to overwrite an existing one.
 create_repository() {
   if output=$(query cat config --no-lock 2>&1); then return; fi
-  case $output in *'Is there a repository'*) ;; *) printf '%s\n' "$output" >&2; exit 1 ;; esac
+  case $output in *'Is there a repository'* | *'bucket does not exist'*) ;; *) printf '%s\n' "$output" >&2; exit 1 ;; esac
   [ -n "${BACKUP_COPY:-}" ] || case $RESTIC_REPOSITORY in /* | local:*) expect_mounted "${RESTIC_REPOSITORY#local:}" ;; esac
   query init --quiet
 }

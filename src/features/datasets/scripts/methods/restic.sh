@@ -8,7 +8,7 @@ restic_fetch() { restore_snapshot "$1" --no-lock --target="$2"; }
 restic_uses_hooks() { true; }
 
 restic_list() {
-  listing=$(restic snapshots --no-lock --json --tag="$BACKUP_TAG") || return
+  listing=$(restic_until_refused snapshots --no-lock --json --tag="$BACKUP_TAG") || return
   printf '%s\n' "$listing"
   printf '%s\n' "$listing" | order_snapshots | cut -d' ' -f4,6
 }
