@@ -3,7 +3,7 @@ import { isRevoked } from "../core/cluster/credentials.ts";
 import { restoreState } from "../core/cluster/restore.ts";
 import type { Backup } from "../core/cluster/snapshot-file.ts";
 import { emptyState, saveState } from "../core/cluster/state.ts";
-import { defaultLease } from "../core/lease/bound.ts";
+import { defaultLease, electionSlowdown } from "../core/lease/bound.ts";
 import { formatAddress } from "../core/raft/address.ts";
 import { announce } from "../core/raft/announcement.ts";
 import type { Consensus } from "../core/raft/consensus.ts";
@@ -64,7 +64,8 @@ export async function join(
     ...(credentials ? certificateOf(credentials.cert) : {}),
     sshKey: publicKeyOf(readSshIdentity(config)),
   });
-  const own = { id, announced, clock: systemClock, random: Math.random, log };
+  const slowdown = (): number => electionSlowdown(replica.state.lease);
+  const own = { id, announced, slowdown, clock: systemClock, random: Math.random, log };
   const transport =
     config.listen && credentials
       ? createTlsTransport({

@@ -1,8 +1,9 @@
 import { sleep } from "../../util/clock.ts";
+import { scaleTimeout } from "../machine/ssh/lifetime.ts";
 import type { LeaderContext } from "./context.ts";
 import { isUnobserved } from "./decisions/situation.ts";
 
-/** Counted from the election. It is shorter than a client's wait for an answer. */
+/** Counted from the election. Unless the lease is long, it is shorter than a client's wait for an answer. */
 const WAIT_MS_MAX = 20_000;
 const POLL_MS = 25;
 
@@ -11,7 +12,8 @@ export async function untilObserved(
   { clock, controllers, situation }: LeaderContext,
   machines: readonly string[] = [...controllers.keys()],
 ): Promise<void> {
-  const endMs = situation().electedMs + WAIT_MS_MAX;
+  const endMs =
+    situation().electedMs + scaleTimeout(WAIT_MS_MAX, { patienceMs: situation().view.state.lease.ttlMs });
   while (clock.now() < endMs && machines.some((id) => isUnobserved(situation(), id)))
     await sleep(clock, POLL_MS);
 }

@@ -10,7 +10,7 @@ import { proposeUntilTaken, resultOf } from "./propose.ts";
 import { agreeOn, createQueue, type Part } from "./queue.ts";
 
 /** Length of leases during a handover, in milliseconds: the next leader needs time to reach all machines, also busy ones. */
-const HAND_OVER_MS = 10_000;
+const handoverMs = (ttlMs: number): number => Math.max(10_000, 3 * ttlMs);
 
 /** Planned stops and transfers of leadership, which must not interrupt exclusive units. */
 export interface Handover {
@@ -29,7 +29,7 @@ export function createHandover(context: LeaderContext, consensus: Consensus, ren
     handOver: async (to) => {
       const resume = renewals.hold();
       try {
-        await pauseLeases(context, Math.max(HAND_OVER_MS, context.view.state.lease.ttlMs));
+        await pauseLeases(context, handoverMs(context.view.state.lease.ttlMs));
         await consensus.transferLeadership(to);
       } finally {
         resume();

@@ -4,6 +4,7 @@ import { type MoveFailure, whyBack } from "../cluster/placement-history.ts";
 import type { MachineRecord } from "../cluster/state.ts";
 import { hooksOf } from "../feature.ts";
 import { supports } from "../format.ts";
+import { scaleTimeout } from "../machine/ssh/lifetime.ts";
 import { leadershipLost } from "../raft/proposals.ts";
 import { isRunning } from "../reconcile/plan.ts";
 import { wantedOn } from "../reconcile/wanted.ts";
@@ -126,7 +127,8 @@ export function createPlannedMoves(context: Leader): PlannedMoves {
     const preparation: Preparation = { clock, watchers, signal, report };
     for (const unit of units) view.preparing.set(unit, to);
     pushFiles(units);
-    const outcome = await awaitChange(preparation, units, PREPARE_MS_MAX, () => {
+    const limitMs = scaleTimeout(PREPARE_MS_MAX, { patienceMs: view.state.lease.ttlMs });
+    const outcome = await awaitChange(preparation, units, limitMs, () => {
       // This runs after each change of a unit, so the cheap test comes first.
       const arePresent = units.every((unit) => controllers.get(to)?.units?.has(unit));
       if (arePresent && units.every((unit) => isPrepared(unit, to))) return "prepared";
@@ -160,7 +162,7 @@ export function createPlannedMoves(context: Leader): PlannedMoves {
       return { move, running: names, unhealthy, failing, consent };
     }
     const where = view.state.machines.get(to)?.address ?? to;
-    const why = outcome ?? `the unit files were not installed within ${PREPARE_MS_MAX / 1000} s`;
+    const why = outcome ?? `the unit files were not installed within ${limitMs / 1000} s`;
     throw new FlotillaError("move-refused", `cannot move to ${where}; nothing was stopped: ${why}`);
   };
   /** Returns the units that were being prepared. */

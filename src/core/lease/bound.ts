@@ -39,11 +39,12 @@ export const guardTickMs = 200;
 const rebootMs = 300;
 /** The longest planned pause of all schedulers (rule 6). */
 export const pauseMaxMs = 15 * 60_000;
+export const ttlMaxMs = 60_000;
 export const failoverDelayMaxMs = 3_600_000;
 export const maintenanceMaxMs = 24 * 3_600_000;
 
 const bounds = {
-  ttlMs: [1_000, 60_000],
+  ttlMs: [1_000, ttlMaxMs],
   renewalsPerTtl: [5, 20],
   graceMs: [100, 60_000],
   unmountAfterMs: [100, 60_000],
@@ -84,6 +85,10 @@ export function leaseParameters(
   const stopBoundMs = lease.graceMs + lease.rebootAfterMs + guardTickMs + rebootMs;
   return { ...lease, stopBoundMs, jitterMs: 250 };
 }
+
+/** By how much a long TTL slows elections down, so that a slow leader is not deposed. The timeout is then a tenth of the TTL. */
+export const electionSlowdown = ({ ttlMs }: LeaseParameters): number =>
+  Math.min(Math.max(1, Math.floor(ttlMs / 5_000)), 6);
 
 export const defaultLease: LeaseParameters = leaseParameters();
 

@@ -60,12 +60,20 @@ export interface EngineOptions {
   readonly id: string;
   readonly storage: Storage;
   readonly timing: Timing;
+  readonly slowdown?: () => number;
   readonly random: () => number;
   readonly log: Log;
 }
 
 /** The pure Raft engine, with the settings that passed 10,000 simulated seeds: pre-vote, check-quorum, safe reads. */
-export function createEngine({ id, storage, timing, random, log }: EngineOptions): RawNode {
+export function createEngine({
+  id,
+  storage,
+  timing,
+  slowdown = () => 1,
+  random,
+  log,
+}: EngineOptions): RawNode {
   const config = new RaftConfig();
   config.id = id;
   config.storage = storage;
@@ -84,7 +92,9 @@ export function createEngine({ id, storage, timing, random, log }: EngineOptions
   // The engine has its own random numbers. In the simulator they must come from the seed.
   node.raft.resetRandomizedElectionTimeout = () => {
     const dice = Math.floor(random() * DICE_TICKS);
-    node.raft.randomizedElectionTimeout = timing.electionTicks + turnOf(node) * TURN_TICKS + dice;
+    node.raft.electionTimeout = timing.electionTicks * slowdown();
+    node.raft.randomizedElectionTimeout =
+      node.raft.electionTimeout + turnOf(node) * TURN_TICKS * slowdown() + dice;
   };
   node.raft.resetRandomizedElectionTimeout();
   return node;

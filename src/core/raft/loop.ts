@@ -24,12 +24,13 @@ const maxWaitingMessages = 4096;
 
 export function startLoop(
   core: Core,
-  { log, onFatal }: Pick<MemberOptions, "log" | "onFatal">,
+  { log, onFatal, slowdown }: Pick<MemberOptions, "log" | "onFatal" | "slowdown">,
   tickMs: number,
 ): Loop {
   const { clock } = core;
   let tasks: (() => void)[] = [];
   let waitingMessages = 0;
+  let lastSlowdown = slowdown?.();
   let isRunning = false;
   let cancelTick: (() => void) | undefined;
   let onIdle = () => {};
@@ -41,6 +42,8 @@ export function startLoop(
     core.reads.abandon(error);
   };
   const tick = () => {
+    if (slowdown?.() !== lastSlowdown) core.node.raft.resetRandomizedElectionTimeout();
+    lastSlowdown = slowdown?.();
     core.node.tick();
     takeLeave(core);
     const promotion = duePromotion(core);

@@ -32,6 +32,8 @@ export interface MemberOptions {
   /** What `transport` announces about this member. By default this program's data. */
   readonly announced?: Announcement;
   readonly timing?: Timing;
+  /** A whole number that multiplies the election timeout. Heartbeats keep their pace, so members may disagree about it. */
+  readonly slowdown?: () => number;
   /** The log is compacted after so many bytes. */
   readonly compactBytes?: number;
 }
@@ -65,7 +67,8 @@ async function openCore(options: MemberOptions, timing: Timing): Promise<Core> {
   membership.greeted(id, options.announced ?? announce());
   if (saved.snapshot) stateMachine.restore(membership.restore(saved.snapshot));
   const storage = createStorage(saved, () => currentSnapshot(core));
-  const node = createEngine({ id, storage, timing, random, log: options.log });
+  const { slowdown = () => 1 } = options;
+  const node = createEngine({ id, storage, timing, slowdown, random, log: options.log });
   const core: Core = {
     node,
     log,
@@ -79,7 +82,9 @@ async function openCore(options: MemberOptions, timing: Timing): Promise<Core> {
     clock,
     heardAt: new Map(),
     currentAtMs: undefined,
-    absentMs: 2 * timing.electionTicks * timing.tickMs,
+    get absentMs() {
+      return 2 * node.raft.electionTimeout * timing.tickMs;
+    },
     compactBytes,
     applied: saved.snapshot?.metadata.index ?? 0,
     stopped: undefined,

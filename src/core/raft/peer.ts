@@ -50,6 +50,8 @@ export interface PeerOptions {
   readonly random: () => number;
   readonly log: Log;
   readonly onSnapshotSent: (id: string, isSent: boolean) => void;
+  /** Multiplies the timeouts, like that of elections. */
+  readonly slowdown?: () => number;
   readonly onRemoved: () => void;
 }
 
@@ -61,7 +63,7 @@ const maxDelayMs = 1000;
 
 /** Keeps a connection to a peer. Messages are dropped while there is none. */
 export function createPeer(options: PeerOptions): Peer {
-  const { hello, address, clock, random, log, onSnapshotSent } = options;
+  const { hello, address, clock, random, log, onSnapshotSent, slowdown = () => 1 } = options;
   let socket: TLSSocket | undefined;
   let isOpen = false;
   let isClosed = false;
@@ -74,7 +76,7 @@ export function createPeer(options: PeerOptions): Peer {
     unansweredSince = undefined;
     const current = dialPeer(options);
     socket = current;
-    cancel = clock.after(silenceMs, () => current.destroy(new Error("connection timed out")));
+    cancel = clock.after(silenceMs * slowdown(), () => current.destroy(new Error("connection timed out")));
     current.on("secureConnect", () => {
       cancel();
       isOpen = true;
@@ -104,7 +106,7 @@ export function createPeer(options: PeerOptions): Peer {
     send: (message) => {
       if (!socket || !isOpen || socket.writableLength > maxQueuedBytes) return false;
       const now = clock.now();
-      if (unansweredSince !== undefined && now - unansweredSince > silenceMs) {
+      if (unansweredSince !== undefined && now - unansweredSince > silenceMs * slowdown()) {
         isOpen = false;
         socket.destroy(new Error("the peer is not responding"));
         return false;

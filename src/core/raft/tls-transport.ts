@@ -34,6 +34,7 @@ export interface TlsTransportOptions {
   readonly announced: Announcement;
   /** Whether the certificate with this fingerprint is revoked. */
   readonly isRevoked?: (certificate: string) => boolean;
+  readonly slowdown?: () => number;
   readonly clock: Clock;
   readonly random: () => number;
   readonly log: Log;

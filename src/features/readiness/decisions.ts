@@ -1,6 +1,7 @@
 import type { MachineRecord } from "../../core/cluster/state.ts";
 import { decideTakeover, takeoverInMs } from "../../core/leader/decisions/machine-loss.ts";
 import type { Situation } from "../../core/leader/decisions/situation.ts";
+import { electionSlowdown } from "../../core/lease/bound.ts";
 import { filesDirectory } from "../../core/lease/paths.ts";
 import { closureOf } from "../../core/schedule/catalog.ts";
 import { isGlobalLoadedOn, type Refusal, refusals, refuseGlobal } from "../../core/schedule/constraint.ts";
@@ -276,7 +277,7 @@ function lastCopiesOn(view: View, id: string): GroupLoss[] {
 /** The leader's view at the time when it may fail the machine over. A new leader does not know of earlier renewals. */
 function afterLoss(now: Situation, view: View, id: string, hasLeader: boolean): Situation {
   const seen = now.machines.get(id);
-  const nowMs = now.nowMs + (hasLeader ? ELECTION_MS : 0);
+  const nowMs = now.nowMs + (hasLeader ? ELECTION_MS * electionSlowdown(now.view.state.lease) : 0);
   const lease = hasLeader ? { sentUntilMs: () => undefined } : seen?.lease;
   return {
     ...now,
