@@ -250,6 +250,7 @@ export function findProblems(cluster: ClusterView, nowMs: number = Date.now()): 
   return [
     ...(leader === null ? [noQuorum] : members.flatMap((member) => [...memberProblems(member, machines)])),
     ...maintenanceProblems(machines),
+    ...leaseProblems(machines),
     ...machines.flatMap((machine) => [...machineProblems(machine)]),
     ...machines.flatMap((machine) => loginProblem(machine, members) ?? []),
     ...machines.flatMap((machine) => poolProblem(machine) ?? []),
@@ -299,6 +300,23 @@ function* maintenanceProblems(machines: readonly MachineView[]): Generator<Probl
         detail: "its exclusive units may stop, and will not fail over",
       });
   }
+}
+
+/** A slow leader is late on all machines, so only the worst one is named. */
+function* leaseProblems(machines: readonly MachineView[]): Generator<Problem> {
+  const [worst] = machines.toSorted((a, b) => (b.lateRenewal?.afterMs ?? 0) - (a.lateRenewal?.afterMs ?? 0));
+  if (!worst?.lateRenewal) return;
+  const machine = { id: worst.id, address: worst.address, name: worst.name };
+  const { afterMs, ttlMs, suggestedTtlMs } = worst.lateRenewal;
+  const times = `${(afterMs / 1000).toFixed(1)} s of ${ttlMs / 1000} s`;
+  const remedy =
+    suggestedTtlMs > ttlMs
+      ? `run flotillactl lease --ttl ${suggestedTtlMs}`
+      : "reduce its load or set a failover delay";
+  yield problem("lease-tight", `the lease of ${callMachine(machine)} was renewed late, after ${times}`, {
+    machine,
+    detail: `if the cluster is slow, ${remedy}`,
+  });
 }
 
 function* memberProblems(view: WatchedMember, machines: readonly MachineView[]): Generator<Problem> {

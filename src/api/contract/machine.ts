@@ -147,6 +147,10 @@ export const machineView = machineRef.extend({
     })
     .optional()
     .describe("present while the cluster is in maintenance mode"),
+  lateRenewal: z
+    .strictObject({ afterMs: z.number(), ttlMs: z.number(), suggestedTtlMs: z.number() })
+    .optional()
+    .describe("the slowest lease renewal of the last 10 minutes, if it came close to the end of the lease"),
   isRebootOverdue: z
     .boolean()
     .optional()

@@ -17,6 +17,7 @@ export const problemKinds = {
   "webhook-failing": "warning",
   "machine-unavailable": "warning",
   "machine-changing": "info",
+  "lease-tight": "info",
   "login-failing": "critical",
   "pool-unavailable": "critical",
   "pool-full": "critical",

@@ -5,6 +5,7 @@ import type { MachineRecord } from "../../core/cluster/state.ts";
 import type { Situation } from "../../core/leader/decisions/situation.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { countedClockPpm } from "../../core/lease/clock-error.ts";
+import { suggestTtlMs } from "../../core/lease/margin.ts";
 import { parseHostKey } from "../../core/machine/ssh/host-key.ts";
 import type { ClusterMember, MemberHealth } from "../../core/raft/consensus.ts";
 import type { View } from "../../core/schedule/view.ts";
@@ -63,6 +64,7 @@ export function viewMachine(
   const controller = controllers.get(id);
   // The current problem says more than the reason for which the machine was first suspected.
   const problem = controller?.problem ?? machine.statusReason;
+  const late = controller?.lease.lateRenewal();
   const reachers = reachability.reachedBy(id);
   return {
     ...agreedMachine(view, machine),
@@ -74,6 +76,9 @@ export function viewMachine(
     role: member?.role ?? null,
     takeoverInMs: takeoverInMs(id) ?? null,
     drain: drains.progress(id) ?? null,
+    ...(late && {
+      lateRenewal: { afterMs: late.afterMs, ttlMs: late.ttlMs, suggestedTtlMs: suggestTtlMs(late) },
+    }),
     ...(controller?.pool && { pool: controller.pool }),
     ...(view.state.rebootTurn?.machine === id && isLockOverdue(situation()) && { isRebootOverdue: true }),
   };

@@ -6,6 +6,7 @@ import { isObeying } from "../../cluster/machines.ts";
 import { awaitedMachines } from "../../cluster/restore.ts";
 import { deadlineFor, type LeaseParameters, leaseEndsBy } from "../../lease/bound.ts";
 import { classFiles, type MachineFile } from "../../lease/machine-files.ts";
+import { isRelevant, type LateRenewal, worstRenewal } from "../../lease/margin.ts";
 import type { DelayClass } from "../../lease/paths.ts";
 import { namesOf } from "../../lease/paths.ts";
 import type { MachineLink, Registration } from "../../machine/link.ts";
@@ -107,6 +108,8 @@ export function createFirstRound(clock: Clock, machines: Iterable<string>, limit
 export interface MachineLease {
   /** When the last lease that this leader has sent ends, in milliseconds on its clock; undefined: it has sent none. */
   sentUntilMs(): number | undefined;
+  /** The worst renewal of the last minutes, if it was late. */
+  lateRenewal(): LateRenewal | undefined;
   /** Sends renewals over this connection from now on; undefined: there is none. */
   use(link: Registration | undefined): void;
   /** Call it when the machine's guards have received the current lease settings. */
@@ -132,6 +135,7 @@ export function createMachineLease(machineId: string, context: LeaderContext): M
   let sentUntilMs: number | undefined;
   /** When the lease of each delay class expires, by the last renewal acknowledged on this connection. */
   let endsCs: ((delayS: DelayClass) => number) | undefined;
+  const margin = watchMargin(context);
   let isUnanswered = false;
   let last: Promise<boolean> = Promise.resolve(true);
 
@@ -165,10 +169,9 @@ export function createMachineLease(machineId: string, context: LeaderContext): M
       to.close(new FlotillaError(code, message, { at: machineId }));
       return false;
     };
-    const late = () => end("machine-silent", `no response for ${Math.round(silenceMs)} ms`);
     // If this process was held up, the answer may have arrived unread. It is read before the second timer.
     let cancel = clock.after(silenceMs, () => {
-      cancel = clock.after(0, late);
+      cancel = clock.after(0, () => end("machine-silent", `no response for ${Math.round(silenceMs)} ms`));
     });
     const machine = view.state.machines.get(machineId);
     const holdCs = (machine && currentHold(view.state, machine)?.untilCs) ?? 0;
@@ -184,6 +187,7 @@ export function createMachineLease(machineId: string, context: LeaderContext): M
         (delayS) => endsCs && to.reading.machineCs > endsCs(delayS),
       );
       isAccepted = true;
+      margin.renewed(to, nextCs);
       if (to === link)
         endsCs = (delayS) => Math.max(nextCs, holdCs) + (delayS === undefined ? delayCs : delayS * 100);
       acknowledge();
@@ -202,6 +206,7 @@ export function createMachineLease(machineId: string, context: LeaderContext): M
 
   return {
     sentUntilMs: () => sentUntilMs,
+    lateRenewal: margin.lateRenewal,
     use: (next) => {
       if (next === link) return; // A renewal on it may still be unanswered.
       link = next;
@@ -227,6 +232,24 @@ export function createMachineLease(machineId: string, context: LeaderContext): M
         return last;
       };
     },
+  };
+}
+
+/** Measures, on the machine's clock, how much of each lease was used up when the next one arrived. */
+function watchMargin({ clock, view }: LeaderContext) {
+  let previous: { readonly bootId: string; readonly deadlineCs: number; readonly ttlMs: number } | undefined;
+  let worst: LateRenewal | undefined;
+  return {
+    renewed: ({ inventory: { bootId }, reading }: Registration, deadlineCs: number): void => {
+      const { ttlMs } = view.state.lease;
+      if (previous?.bootId === bootId && previous.ttlMs === ttlMs) {
+        const afterMs = ttlMs - 10 * (previous.deadlineCs - reading.machineCs);
+        worst = worstRenewal(worst, { afterMs, ttlMs, atMs: clock.now() });
+      }
+      previous = { bootId, deadlineCs, ttlMs };
+    },
+    lateRenewal: (): LateRenewal | undefined =>
+      worst && isRelevant(worst, view.state.lease.ttlMs, clock.now()) ? worst : undefined,
   };
 }
 
