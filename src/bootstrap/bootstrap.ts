@@ -1,3 +1,4 @@
+import type { Client } from "../api/client/client.ts";
 import type { MachineView } from "../api/contract/machine.ts";
 import type { MachineFile } from "../core/lease/machine-files.ts";
 import { nameOf } from "../core/raft/identity.ts";
@@ -33,6 +34,7 @@ import { findRelease } from "./release.ts";
 import { expectCurrentAuthority, renewExpired } from "./renewal.ts";
 import { beginRescue, completeRescue, isRescue } from "./rescue.ts";
 import { forEachMachine, problemOfError, type Run, withoutFailed } from "./run.ts";
+import { warnIfUnstable } from "./stability.ts";
 import { inspectMachines, isBlank, type Site } from "./survey.ts";
 import { prepareSyncVolumes } from "./sync-volumes.ts";
 import { clockPpmOf, judgeClocks, judgeCount, judgeNames, type MachineProblem } from "./verdict.ts";
@@ -106,12 +108,20 @@ async function bringUp(
       return grantedQuorum(run, [...able.map(seen), ...foreign], names([...absent, ...failed]));
     };
     const quorum = quorumOf(membersAmong(admitted));
+    const clientOfOutdated = (among: readonly Site[]): Client | undefined => {
+      const [first, ...others] = among
+        .filter(({ survey }) => survey.isActive && survey.release !== release.name)
+        .map(({ machine }) => machine);
+      return first && clientOf(run, credentials, first, others);
+    };
     const nodes = createNodeInstaller(run);
     const supplied = await forEachMachine(run, admitted, (site) => nodes.check(site).then(() => site));
     // A new cluster needs all of its members.
     const isBlocked = (left: readonly Site[]): boolean =>
       quorum.kind === "found" && left.length < admitted.length;
     if (isBlocked(supplied)) return undefined;
+    const upgraded = clientOfOutdated(membersAmong(supplied));
+    if (isFirstPass && upgraded) await warnIfUnstable(run, upgraded);
     if (isFirstPass) await checkConnections(run, supplied);
     await installPackages(run, supplied);
     const own = await nodes.plan(supplied);
@@ -132,10 +142,8 @@ async function bringUp(
     await prepareMachines(run, own, { steps, files }, release, nodes);
     const able = withoutFailed(run, members);
     const assembling = { members: able, quorum: quorumOf(able), credentials, steps, files };
-    const [outdated, ...others] = able
-      .filter(({ survey }) => survey.isActive && survey.release !== release.name)
-      .map(({ machine }) => machine);
-    const before = outdated && (await askReady(run, clientOf(run, credentials, outdated, others)));
+    const outdated = clientOfOutdated(able);
+    const before = outdated && (await askReady(run, outdated));
     const client = await assembleMembers(run, assembling);
     await completeRescue(run, client);
     await enrolMachines(run, client, withoutFailed(run, own));

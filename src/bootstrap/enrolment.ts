@@ -5,6 +5,7 @@ import { nameOfAddress } from "../core/cluster/machine-names.ts";
 import { describeDevice, type FenceDevice } from "../core/lease/fence-device.ts";
 import { canFence } from "../core/machine/probes/check.ts";
 import { parseHostKey } from "../core/machine/ssh/host-key.ts";
+import { scaleTimeout } from "../core/machine/ssh/lifetime.ts";
 import { nameOf } from "../core/raft/identity.ts";
 import { readPullPolicy } from "../features/containers/commands/pull-policy.ts";
 import type { PullPolicy } from "../features/containers/state.ts";
@@ -185,7 +186,8 @@ export async function awaitReady(
   sites: readonly Site[],
 ): Promise<readonly MachineView[]> {
   const enrolled = withoutFailed(run, sites);
-  const giveUpAtMs = run.clock.now() + readyLimitMs;
+  const limitMs = scaleTimeout(readyLimitMs, run);
+  const giveUpAtMs = run.clock.now() + limitMs;
   for (;;) {
     const { machines } = await client.machines();
     const viewOf = ({ facts }: Site) => machines.find(({ id }) => id === facts.machineId);
@@ -197,7 +199,7 @@ export async function awaitReady(
     }
     run.progress(`waiting for ${late.map(({ machine }) => machine.name).join(", ")} to be ready`);
     if (run.clock.now() >= giveUpAtMs) {
-      for (const site of late) run.report.fail(site.machine.name, notReady(viewOf(site)));
+      for (const site of late) run.report.fail(site.machine.name, notReady(viewOf(site), limitMs));
       return machines;
     }
     run.signal.throwIfAborted();
@@ -210,7 +212,7 @@ const notAdopted = (count: number): MachineProblem => ({
   hint: "review them with `flotillactl restore status`, then run `flotillactl machine adopt --all`",
 });
 
-const notReady = (view: MachineView | undefined): MachineProblem => ({
-  message: `the cluster could not connect to the machine within ${readyLimitMs / 1000} s: ${view?.statusReason ?? view?.status ?? "unknown"}`,
+const notReady = (view: MachineView | undefined, limitMs: number): MachineProblem => ({
+  message: `the cluster could not connect to the machine within ${limitMs / 1000} s: ${view?.statusReason ?? view?.status ?? "unknown"}`,
   hint: "check that the members can reach the machine over SSH, at the address and as the user in cluster.toml",
 });

@@ -6,6 +6,8 @@ import { formatAddress } from "../core/raft/address.ts";
 import { nameOf } from "../core/raft/identity.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { type ClusterCredentials, clientOf } from "./authority.ts";
+import { describeLease } from "./enrolment.ts";
+import { handOver, type RunningCluster, untilReady } from "./handover.ts";
 import { isForRestart, type Preparation, type Quorum } from "./plan.ts";
 import { problemOfError, type Run, waitFor } from "./run.ts";
 import {
@@ -119,14 +121,10 @@ function planPresent(member: PreparedMember, known: readonly MemberView[]): Memb
 
 const backLimitMs = 15_000;
 const caughtUpLimitMs = 60_000;
-const machinesLimitMs = 30_000;
 
 /** What the restarts of all members share. A member is restarted only when the one before is back and all machines are ready. */
-export interface MemberRestarts {
-  readonly client: Client;
+export interface MemberRestarts extends RunningCluster {
   readonly credentials: ClusterCredentials;
-  /** Machines that were ready before the first restart. They must be ready again after each one. */
-  readonly ready: ReadonlySet<string>;
 }
 
 /** Ids of the machines that the leader reaches. */
@@ -147,7 +145,7 @@ async function restartMember(
 ): Promise<void> {
   const { connection } = site;
   const others = await untilQuorum(run, site, restarts);
-  await handOver(run, site, others, restarts);
+  if (site.survey.identity) await handOver(run, restarts, site.survey.identity.id, others);
   await changeOver(connection, change);
   try {
     await controlService(connection, "restart");
@@ -181,28 +179,6 @@ async function untilQuorum(
   });
 }
 
-/** Makes another member the leader. If that one does not reach the machines, the former leader leads again. */
-async function handOver(
-  run: Run,
-  { survey }: Site,
-  others: readonly MemberView[],
-  restarts: MemberRestarts,
-): Promise<void> {
-  const { client } = restarts;
-  const own = survey.identity?.id;
-  const successor = others.find(({ status }) => status === "up");
-  const leads = async () =>
-    (await client.call("GET /v1/members")).members.some(({ id, role }) => id === own && role === "leader");
-  if (own === undefined || !successor || !(await leads())) return;
-  await client.call("POST /v1/members/:id/lead", { path: { id: successor.id } });
-  try {
-    await untilReady(run, restarts, `after leadership was transferred to ${successor.id}`);
-  } catch (error) {
-    await client.call("POST /v1/members/:id/lead", { path: { id: own } });
-    throw error;
-  }
-}
-
 /** Waits until the member serves its API, knows a leader and has the leader's log. */
 async function untilBack(
   run: Run,
@@ -223,18 +199,6 @@ async function untilBack(
     return members.find(
       ({ id, isVoter, status }) => id === survey.identity?.id && isVoter && status === "up",
     );
-  });
-}
-
-async function untilReady(run: Run, { client, ready }: MemberRestarts, when: string): Promise<void> {
-  const limit = {
-    ms: machinesLimitMs,
-    message: `some machines did not become ready again ${when}`,
-    hint: "run flotillactl list-machines to see the reason",
-  };
-  await waitFor(run, limit, async () => {
-    const now = await readyMachines(client);
-    return [...ready].every((id) => now.has(id)) || undefined;
   });
 }
 
@@ -303,6 +267,7 @@ export async function assembleMembers(run: Run, assembling: Assembling): Promise
   const steps = planMembers(quorum, prepared, (await client.call("GET /v1/members")).members);
   // One step after another, because Raft changes one member at a time, and two restarts at once could lose the quorum.
   const restarts = { client, credentials: assembling.credentials, ready: await readyMachines(client) };
+  if (steps.length > 0) await raiseTtl(run, restarts);
   let failedMember: string | undefined;
   for (const step of steps) {
     // After a failed restart no other member is restarted. The cause, such as a broken release, could stop them all.
@@ -313,6 +278,15 @@ export async function assembleMembers(run: Run, assembling: Assembling): Promise
     if (step.kind === "restart" && run.report.hasFailed(step.on)) failedMember ??= step.on;
   }
   return client;
+}
+
+/** A longer TTL in cluster.toml takes effect first, because restarts and joins are what slow machines need it for. */
+async function raiseTtl(run: Run, cluster: RunningCluster): Promise<void> {
+  const { ttlMs } = run.file.lease;
+  if (ttlMs === undefined || ttlMs <= (await cluster.client.call("GET /v1/lease")).ttlMs) return;
+  await cluster.client.call("POST /v1/lease", { body: { ttlMs } });
+  run.report.changed("cluster", describeLease({ ttlMs }));
+  await untilReady(run, cluster, "after the change of the TTL");
 }
 
 const notRestarted = (failedMember: string): MachineProblem => ({
