@@ -67,8 +67,11 @@ export function preferMachine(pid: number): void {
 export function limitCpu(machine: string, cores: number | undefined): void {
   // The kernel's default period is 100 ms.
   const quotaUs = cores && Math.round(cores * 100_000);
-  if (isUnified) writeFileSync(`${ROOT}/${machine}/cpu.max`, String(quotaUs ?? "max"));
-  else writeFileSync(`${ROOT}/cpu/${machine}/cpu.cfs_quota_us`, String(quotaUs ?? -1));
+  const [file, unlimited] = isUnified
+    ? [`${ROOT}/${machine}/cpu.max`, "max"]
+    : [`${ROOT}/cpu/${machine}/cpu.cfs_quota_us`, -1];
+  // A machine that is rebooting has no cgroup, and so no limit to lift.
+  if (quotaUs || existsSync(file)) writeFileSync(file, String(quotaUs ?? unlimited));
 }
 
 /** The processor time that the machine of this process has used, in milliseconds. */

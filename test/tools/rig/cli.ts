@@ -4,6 +4,7 @@ import { spawnSync } from "node:child_process";
 import { requireMachines } from "./available.ts";
 import { installPackages } from "./install.ts";
 import { everyMachine, findRig, type Machine, openRig, type Rig, removeRig } from "./rig.ts";
+import { stallDisk, throttle } from "./slow.ts";
 
 const USAGE = `usage: just rig COMMAND
 Runs systemd machines as containers on this host. Needs root.
@@ -15,6 +16,8 @@ Runs systemd machines as containers on this host. Needs root.
   partition M...     drop all traffic but keep the carrier; heal M... reverts this
   unplug M...        remove the carrier; plug M... reverts this
   freeze M...        pause all processes; thaw M... reverts this
+  throttle M S [N]   allow only N cores (default: 0.2) for S seconds
+  stall M S          block writes to the root disk for S seconds
   exec M COMMAND...  run a program without using the network
   ssh M [COMMAND...] log in from the host
   run COMMAND...     run a program on the operator's workstation
@@ -104,6 +107,16 @@ async function run(verb: string | undefined, rest: readonly string[]): Promise<n
     case "up":
       await up(Number(machine ?? 3));
       return 0;
+    case "throttle":
+    case "stall": {
+      const [seconds = 0, cores = 0.2] = command.map(Number);
+      if (!(seconds > 0 && cores >= 0.01))
+        throw new Error(`${verb}: expected seconds above 0, and at least 0.01 cores`);
+      // Exit handlers end the fault.
+      process.once("SIGINT", () => process.exit(130));
+      await (verb === "stall" ? stallDisk : throttle)(named(existing(), machine), seconds, cores);
+      return 0;
+    }
     case "exec":
       process.stdout.write(await named(existing(), machine).exec(...command));
       return 0;

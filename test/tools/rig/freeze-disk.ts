@@ -10,7 +10,9 @@ const script = new URL("./freeze-disk.sh", import.meta.url).pathname;
  * not be removed: a separate process thaws it however this one ends.
  */
 export async function withFrozenDisk<T>(machine: Machine, mountPoint: string, use: () => Promise<T>) {
-  const path = `/proc/${initPid(machine.directory)}/root${mountPoint}`;
+  // The root is an overlay, which cannot be frozen, so the disk below it is.
+  const path =
+    mountPoint === "/" ? `${machine.directory}/fs` : `/proc/${initPid(machine.directory)}/root${mountPoint}`;
   const child = spawn("bash", [script, path], { detached: true, stdio: ["pipe", "pipe", "inherit"] });
   const ended = once(child, "exit");
   const thaw = () => void child.stdin.destroy();

@@ -34,14 +34,15 @@ export const ofVersion = (version: string): Edit => {
 };
 
 /** Replaces all members by those of a release that has never been there. */
-export async function upgradeMembers({ directory }: Rig): Promise<void> {
+export async function upgradeMembers({ directory }: Rig, limitMs?: number): Promise<void> {
   const release = `${directory}/release`;
   const program = makeRelease(release, ofVersion(`99.0.${Math.round(systemClock.now())}`));
-  const { exitCode, stderr } = await start(program, [
-    "bootstrap",
-    `${directory}/operator/cluster.toml`,
-    "--yes",
-  ]);
+  const { exitCode, stderr } = await start(
+    program,
+    ["bootstrap", `${directory}/operator/cluster.toml`, "--yes"],
+    {},
+    limitMs,
+  );
   rmSync(release, { recursive: true });
   if (exitCode !== 0) throw new Error(`bootstrap: ${stderr}`);
 }

@@ -8,9 +8,10 @@ export function start(
   program: string,
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},
+  limitMs = LIMIT_MS,
 ): Promise<{ exitCode: number | null; stdout: string; stderr: string }> {
   const options = {
-    timeout: LIMIT_MS,
+    timeout: limitMs,
     env: { PATH: process.env["PATH"], HOME: process.env["HOME"], XDG_CONFIG_HOME: ownConfig(), ...env },
   };
   return new Promise((resolve) => {

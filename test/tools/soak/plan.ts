@@ -21,6 +21,7 @@ import { recovery } from "./steps/recovery.ts";
 import { releases } from "./steps/releases.ts";
 import { replication } from "./steps/replication.ts";
 import { siteReleases } from "./steps/sites.ts";
+import { slowness } from "./steps/slowness.ts";
 import type { Step } from "./steps/step.ts";
 
 /** What the administrator of a replica set does behind the cluster's back. */
@@ -42,6 +43,7 @@ const operation = [
   ...containers,
   ...logins,
   ...powerCuts,
+  ...slowness,
   rebuild,
 ];
 

@@ -1,3 +1,4 @@
+import { electionSlowdown } from "../../../../src/core/lease/bound.ts";
 import "../../../member-features.ts";
 import { createReplica, type Replica } from "../../../../src/core/cluster/apply.ts";
 import type { Envelope } from "../../../../src/core/cluster/command.ts";
@@ -87,6 +88,7 @@ export async function startMember(
   try {
     const consensus = await openMember({
       ...{ id, clock, random, stateMachine: replica, compactBytes: 20_000 },
+      slowdown: () => electionSlowdown(replica.state.lease),
       disk: disk.mount(life),
       transport: network.attach(id, life),
       log: () => {},

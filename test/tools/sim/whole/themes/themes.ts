@@ -6,6 +6,7 @@ import { recoveryScripts } from "../scripts/recovery.ts";
 import { replicaSetScripts } from "../scripts/replica-sets.ts";
 import { rolledBackScripts } from "../scripts/rolled-back.ts";
 import { rollouts } from "../scripts/rollouts.ts";
+import { slownessScripts } from "../scripts/slowness.ts";
 import { syncVolumeScripts } from "../scripts/sync-volumes.ts";
 import type { Theme } from "../theme.ts";
 import { adoption } from "./adoption.ts";
@@ -50,6 +51,7 @@ export const themes = {
   ...rolledBackScripts,
   ...replicaSetScripts,
   ...newLeaderScripts,
+  ...slownessScripts,
   ...syncVolumeScripts,
 } satisfies Record<string, Theme>;
 export type ThemeName = keyof typeof themes;
