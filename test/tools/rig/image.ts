@@ -151,6 +151,15 @@ export async function buildContainerRoot(
   return root;
 }
 
+export const testingUmlRoot = `${rigHome}/uml-testing`;
+
+/** Unpacks user-mode-linux from Debian's testing release, once. */
+export async function buildTestingUml(): Promise<void> {
+  if (existsSync(testingUmlRoot)) return;
+  const script = new URL("./unpack-uml.sh", import.meta.url).pathname;
+  await build(testingUmlRoot, (unfinished) => ["bash", script, testingUmlRoot, unfinished]);
+}
+
 /** Builds one of them, alone on this host; it ends with this process and then leaves nothing. */
 async function build(image: string, argv: (unfinished: string) => readonly string[]): Promise<void> {
   const unfinished = `${image}.${process.pid}`;

@@ -34,7 +34,7 @@ import { makeQemuDisk, type QemuOptions, qemuChassis, qemuPackages } from "./qem
 import { ownerOf, removeAbandonedRigs, removeRig, rigDirectory } from "./remove.ts";
 import { removeRootDisk, rootImageOf } from "./root-disk.ts";
 import { openStorage, type Storage } from "./storage.ts";
-import { makeUmlDisk, umlChassis } from "./uml.ts";
+import { makeUmlDisk, type UmlOptions, umlChassis } from "./uml.ts";
 import { createWorkstation, workstationPrefix } from "./workstation.ts";
 
 export { rigAvailable } from "./available.ts";
@@ -66,7 +66,7 @@ export interface Rig {
   down(): Promise<void>;
 }
 
-export interface RigOptions {
+export interface RigOptions extends UmlOptions {
   /** Letters, digits, hyphens; two rigs of different names run side by side. */
   readonly name: string;
   /** How many machines: m1, m2, ... at most 30. */
@@ -205,7 +205,7 @@ function assemble(plan: Plan): Rig {
     const common = { directory: machineDirectory, fullName: `fl${number}${slot}`, name };
     const guest = { ...common, address, keyFile, knownHostsFile };
     const chassis = {
-      own: () => umlChassis(guest),
+      own: () => umlChassis({ ...guest, uml: options.uml }),
       debian: () => qemuChassis({ ...guest, ...options.qemu?.[index] }),
       host: () =>
         nspawnChassis({
@@ -307,6 +307,7 @@ export async function openRig(options: RigOptions): Promise<Rig> {
       withKernels.map((machine) =>
         (machine.kernel === "own" ? makeUmlDisk : makeQemuDisk)({
           ...machine,
+          uml: options.uml,
           baseImage: imageOf(kept, rig.machines.indexOf(machine)),
         }),
       ),

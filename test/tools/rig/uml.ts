@@ -10,6 +10,8 @@ import {
 } from "node:fs";
 import { cgroupsOf } from "./cgroup.ts";
 import { tryCommand } from "./command.ts";
+import { buildTestingUml, testingUmlRoot } from "./image.ts";
+import { installPackages } from "./install.ts";
 import type { Chassis } from "./machine.ts";
 import { portOf } from "./network.ts";
 import { rootImageOf } from "./root-disk.ts";
@@ -22,7 +24,17 @@ export const umlPackage = { name: "user-mode-linux", provides: "linux.uml" } as 
 /** The Debian package that loads its modules: for `packages` of a rig that has such machines. */
 export const umlPackages = ["kmod"] as const;
 
-const KERNEL_MODULES = "/usr/lib/uml/modules";
+export interface UmlOptions {
+  /** The default is the host's package. The kernel of Debian's testing release starts processes about twice as fast as 6.1. */
+  readonly uml?: "testing" | undefined;
+}
+
+/** Unpacks the kernel that `uml` names. */
+export async function prepareUml(say: (line: string) => void, { uml }: UmlOptions): Promise<void> {
+  await installPackages(say, [uml ? { name: "patchelf", provides: "patchelf" } : umlPackage]);
+  if (uml) await buildTestingUml();
+}
+
 const MEMORY = "512M";
 /** XFS needs 300 MB. */
 const DATA_DISK_BYTES = 320 * 2 ** 20;
@@ -67,11 +79,13 @@ mke2fs -q -t ext4 -m 0 -J size=64 -E root_owner=0:0,lazy_journal_init=1 -F -d "$
 mv "$dir/disk.new" "$dir/disk"`;
 
 /** Gives the machine its disk, an image with ext4, and a second, empty one (/dev/ubdb), unless it has them; takes about 5 s. */
-export async function makeUmlDisk(o: {
-  readonly directory: string;
-  readonly address: string;
-  readonly baseImage: string;
-}): Promise<void> {
+export async function makeUmlDisk(
+  o: UmlOptions & {
+    readonly directory: string;
+    readonly address: string;
+    readonly baseImage: string;
+  },
+): Promise<void> {
   const { directory, address, baseImage } = o;
   if (existsSync(`${directory}/disk`)) return;
   const system = `${directory}/upper/etc/systemd`;
@@ -94,7 +108,8 @@ export async function makeUmlDisk(o: {
     writeFileSync(`${directory}/${disk}`, "");
     truncateSync(`${directory}/${disk}`, bytes);
   }
-  const make = ["--mount", "bash", "-ec", MAKE_DISK, "make", baseImage, directory, KERNEL_MODULES];
+  const modules = `${o.uml ? testingUmlRoot : ""}/usr/lib/uml/modules`;
+  const make = ["--mount", "bash", "-ec", MAKE_DISK, "make", baseImage, directory, modules];
   await new Promise<void>((resolve, reject) => {
     const child = spawn("unshare", make, { stdio: ["ignore", "ignore", "pipe"] });
     let errors = "";
@@ -109,14 +124,16 @@ export async function makeUmlDisk(o: {
 const quote = (word: string): string => `'${word.replaceAll("'", "'\\''")}'`;
 
 /** A machine with a kernel of its own, reached by SSH at `address` as root. */
-export function umlChassis(o: {
-  readonly directory: string;
-  readonly fullName: string;
-  readonly name: string;
-  readonly address: string;
-  readonly keyFile: string;
-  readonly knownHostsFile: string;
-}): Chassis {
+export function umlChassis(
+  o: UmlOptions & {
+    readonly directory: string;
+    readonly fullName: string;
+    readonly name: string;
+    readonly address: string;
+    readonly keyFile: string;
+    readonly knownHostsFile: string;
+  },
+): Chassis {
   const { directory, fullName, name, address } = o;
   const [, , third, fourth] = address.split(".").map((part) => Number(part).toString(16).padStart(2, "0"));
   // A card that stays the same: peers remember it across a power cycle.
@@ -135,7 +152,7 @@ export function umlChassis(o: {
       ...["bash", supervise, directory, portOf(fullName), cgroupsOf(fullName).join(" ")],
       ...["taskset", "--cpu-list", processorFor(address)],
       ...[
-        "linux.uml",
+        ...(o.uml ? [`${testingUmlRoot}/usr/bin/linux.uml`, "seccomp=on"] : ["linux.uml"]),
         `umid=${fullName}`,
         `uml_dir=${directory}/`,
         `mem=${MEMORY}`,
