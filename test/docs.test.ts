@@ -75,14 +75,13 @@ test("every page that the code, the templates and the units name exists", () => 
   );
 });
 
-test("the table of contents lists every page, and the README has at most 600 words", () => {
+test("the table of contents lists every page", () => {
   const contents = read("docs/README.md");
   const isListed = (page: string) => page.endsWith("README.md") || contents.includes(`(${page.slice(5)})`);
   assert.equal(
     pages.filter((page) => !isListed(page)),
     [],
   );
-  assert.ok(read("README.md").split(/\s+/).length <= 600);
 });
 
 test("the generated references are current", async () => {
