@@ -55,7 +55,7 @@ export function standaloneWarnings(unit: RenderedUnit, shipped: Template | undef
     ignored.length > 0 && `only a cluster acts on ${ignored.join(", ")}; plain systemd ignores such settings`,
     ignored.some((option) => /^Data(Backup|Standby)=/.test(option)) &&
       "no backup or standby copy will be made; without a cluster, use the templates backup.service and backup.timer",
-    mentions(/\/flotilla-(files|volumes)\//) &&
+    mentions(/\/flotilla-files\/|^\/run\/flotilla-volumes\//) &&
       "the unit reads a password, file or volume that only a cluster provides, and may fail to start",
     mentions(/\w\.flotilla(?![\w.-])/) && "names in .flotilla resolve only in a cluster",
     !hasInstall(unit.text) &&
