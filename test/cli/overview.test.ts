@@ -46,6 +46,23 @@ test("help --all lists all commands in groups, one line each, before the options
   ]);
 });
 
+test("the commands of Compose are answered with ours", async () => {
+  const equivalents = {
+    "up -d": "apply .",
+    "down -v": "stop PROJECT",
+    pull: "apply --pull .",
+    stats: "ps",
+    config: "render compose.yaml",
+    "machine list": "list-machines",
+    "volume ls": "data list",
+  };
+  for (const [line, ours] of Object.entries(equivalents)) {
+    const { stderr, exitCode } = await run(...line.split(" "));
+    assert.match(stderr, `flotillactl ${ours}`);
+    assert.is(exitCode, 2);
+  }
+});
+
 test("what is unknown is an error", async () => {
   const ran = await run("--frobnicate");
   assert.is(ran.exitCode, 2);

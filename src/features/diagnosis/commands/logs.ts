@@ -20,14 +20,14 @@ import type { LogLine } from "../routes/contract.ts";
 import { isLeaderTooOld, readLogs, streamLogs } from "./log-reader.ts";
 
 interface Options {
-  readonly lines?: number;
+  readonly lines: number;
   readonly tail?: number;
   /** Milliseconds since the epoch. */
   readonly since?: number;
   readonly follow?: boolean;
   readonly timestamps?: boolean;
   readonly json?: boolean;
-  readonly output?: string;
+  readonly output: string;
 }
 
 /** A machine, and the units whose lines are read there. */
@@ -39,7 +39,6 @@ interface Source {
 type Line = LogLine & { readonly machine: MachineRef };
 type Place = { readonly unit: string; readonly machine: MachineRef };
 
-const DEFAULT_LINES = 10;
 const REQUESTS_AT_ONCE = 8;
 const RETRY_MS = 1_000;
 /** Each attempt is an SSH login, which a machine's firewall may count. */
@@ -234,13 +233,14 @@ async function logs(given: readonly string[], options: Options, command: Command
   if (given.length === 0)
     throw usageError("no units given", "name a service or a project; flotillactl ps lists them");
   const { since, json, output, follow = false } = options;
-  const lines = options.tail ?? options.lines ?? (since === undefined ? DEFAULT_LINES : LOG_LINES_MAX);
-  if (output !== undefined) return showJournals(given, { lines, follow, output }, command);
+  const isGiven = (option: string): boolean => command.getOptionValueSource(option) !== "default";
+  const lines = options.tail ?? (since === undefined || isGiven("lines") ? options.lines : LOG_LINES_MAX);
+  if (isGiven("output")) return showJournals(given, { lines, follow, output }, command);
   try {
     await showLogs(await openSession(command), given, lines, options);
   } catch (error) {
     if (!isLeaderTooOld(error) || since !== undefined || json) throw error;
-    await showJournals(given, { lines, follow, output: "short" }, command);
+    await showJournals(given, { lines, follow, output }, command);
   }
 }
 
@@ -260,11 +260,7 @@ export function define(command: Command): void {
   const ignored = "ignored; accepted for compatibility with fleetctl";
   command
     .argument("[unit...]", "units, Compose projects, or quoted glob patterns such as 'app@*'")
-    .option(
-      "-n, --lines <n>",
-      `number of recent lines, or all (default: ${DEFAULT_LINES}, or all with --since)`,
-      parseLines,
-    )
+    .option("-n, --lines <n>", "number of recent lines, or all, which --since implies", parseLines, 10)
     .option("--tail <n>", "the same as --lines", parseLines)
     .option(
       "--since <when>",
@@ -275,9 +271,12 @@ export function define(command: Command): void {
     .option("-t, --timestamps", "show the time of each line")
     .option("--json", "print one JSON object per line")
     .addOption(
-      new Option("-o, --output <format>", "print the journal instead, as flotillactl journal does").conflicts(
-        ["since", "timestamps", "json"],
-      ),
+      new Option(
+        "-o, --output <format>",
+        "if given, print the journal in this format, as flotillactl journal does",
+      )
+        .default("short")
+        .conflicts(["since", "timestamps", "json"]),
     )
     .option("--sudo", ignored)
     .option("--ssh-port <port>", ignored)
