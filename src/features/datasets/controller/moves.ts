@@ -17,6 +17,7 @@ import { finalBackupBy, futureBackupUnit } from "../decisions/final-backup.ts";
 import { holdingData, isWithinLimit, lossesOfMove, refuseLosses } from "../decisions/placement.ts";
 import { nextSnapshotLimitMs, PREPARATORY_MS_MAX } from "../decisions/snapshot-cost.ts";
 import { backupUnitsInGroup, specOf } from "../decisions/spec.ts";
+import { skipWithoutStandby } from "../scripts/data-marks.ts";
 import { remedyFor } from "./snapshot-costs.ts";
 
 /** Longest wait for the record that a unit runs with its newest data, in milliseconds. */
@@ -77,10 +78,14 @@ export async function secureData(
 async function takeSnapshots(
   leader: Leader,
   { unit, by, mustFit }: { readonly unit: string; readonly by: string; readonly mustFit: boolean },
-  { clock, signal, report }: Preparation,
+  preparation: Preparation,
 ): Promise<FlotillaError | undefined> {
+  const { clock, signal, report } = preparation;
   const home = leader.controllers.get(leader.view.homeOf(by) ?? "");
   const observed = () => home?.units?.of(by);
+  // systemd reports a skipped run as a successful start.
+  const hasStandby = () => !observed()?.dropIn?.includes(skipWithoutStandby) || undefined;
+  if (!(await awaitChange(preparation, [by], NOTED_MS_MAX, hasStandby))) return snapshotFailed(unit, by);
   const isUsuallyLong = (leader.snapshotCosts.ifHigh(unit)?.durationMs ?? 0) > PREPARATORY_MS_MAX;
   let step = `taking a snapshot of ${unit} while it runs`;
   let previousMs: number | undefined;

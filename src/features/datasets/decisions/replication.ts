@@ -171,9 +171,10 @@ export function decideFirstRun({ view, machines }: Situation, unit: string): Ver
   const by = backupUnitOf(view, unit);
   if (by === undefined || view.homeOf(by) !== dataset.machine || observed?.of(unit).active !== "active")
     return {};
+  const { active, state } = observed.of(by);
+  const isSkipped = active === "inactive" && !state?.run?.isGood;
   const hasRun =
-    isRunning(observed.of(by)) ||
-    (observed.of(by).state?.run?.startedAtMs ?? 0) > dataset.copy.since + SETTLE_MS;
+    isRunning({ active }) || (!isSkipped && (state?.run?.startedAtMs ?? 0) > dataset.copy.since + SETTLE_MS);
   return hasRun ? {} : { task: by, holdMs: FIRST_RUN_MS };
 }
 

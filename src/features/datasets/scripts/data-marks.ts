@@ -114,6 +114,12 @@ export const backupSteps = (newest: number, where: string): string[] => [
   ),
 ];
 
+/** A timer may fire before the leader has chosen a standby. That run is skipped, but a final snapshot must still fail. */
+export const skipWithoutStandby = command(
+  "ExecCondition",
+  `[ "$BACKUP_STOPPED" = yes ] || { echo "no standby has been chosen yet: skipping this run"; exit 1; }`,
+);
+
 interface DataSteps {
   readonly environment: readonly string[];
   readonly steps: readonly string[];
@@ -129,15 +135,17 @@ export function dataSteps({ state, catalog }: View, name: string, on: string): D
   if (unit === undefined)
     return { environment: [], steps: requiredRestoreUnitOf(catalog, name) === undefined ? [] : startSteps };
   const newest = state.newestData.get(unit);
-  if (!newest?.isMarked) return { environment: [], steps: [] };
+  const hasStandby = newest?.isMarked && newest.copy !== undefined && newest.copy.machine !== on;
+  const skip = backup?.isForMachine && restores === undefined && !hasStandby ? [skipWithoutStandby] : [];
+  if (!newest?.isMarked) return { environment: [], steps: skip };
   const { stay, machine, address, copy } = newest;
   const where = `machine ${machine} (${address})`;
   const copied = copyEnvironment(copy, state.machines.get(copy?.machine ?? ""), on);
   // A replica beside the data would be lost with them. An archive unit does not use the standby.
   if (restores === undefined && (copy?.machine === on || archivedBy(name) !== undefined))
-    return { environment: [], steps: backupSteps(stay, where) };
+    return { environment: [], steps: [...skip, ...backupSteps(stay, where)] };
   return restores === undefined
-    ? { environment: copied, steps: backupSteps(stay, where) }
+    ? { environment: copied, steps: [...skip, ...backupSteps(stay, where)] }
     : {
         environment: [`FLOTILLA_NEWEST=${stay}`, ...copied],
         steps: restoreSteps(name, unit, stay, on === machine ? undefined : where),

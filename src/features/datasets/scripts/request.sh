@@ -65,7 +65,10 @@ run() {
   for _ in 1 2 3 4 5 6 7 8 9 10; do
     if start "$@"; then
       [ "$(property "$1" Result)" = exec-condition ] || return 0
-      echo "backup-skipped: the service is not running"
+      case " $(property "$1" Environment) " in
+        *" BACKUP_COPY= "*) echo "backup-no-machine: no standby machine is available" ;;
+        *) echo "backup-skipped: the service is not running" ;;
+      esac
       return 1
     fi
     # A unit that was just replaced has to wait for its gate.
