@@ -8,6 +8,7 @@ import {
   printLines,
   printWithDifferences,
   requireConsent,
+  tell,
   tellError,
 } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
@@ -16,6 +17,7 @@ import { deliverArtifacts } from "../../artifacts/commands/deliver.ts";
 import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
 import { tellFindings } from "../../replica-sets/commands/replica-set.ts";
 import { snapshotBeforeRelease } from "../../rollouts/commands/release-snapshot.ts";
+import { describeMissingBackups } from "./backups.ts";
 import { isDifferent } from "./describe.ts";
 import { describeEndpoints, tellPublicPorts } from "./endpoints.ts";
 import { execute } from "./execute.ts";
@@ -88,6 +90,7 @@ async function applySurvey(
   ).catch(rethrowFor(units));
   const released = plan.changes.filter(({ contents }) => contents === "new" || contents === "changed");
   tellPublicPorts(released.map(({ local }) => local.unit));
+  for (const note of describeMissingBackups(released)) tell(note);
   await snapshotBeforeRelease(
     session,
     released.map(({ local }) => local.unit),
