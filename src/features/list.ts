@@ -9,6 +9,7 @@ import { diagnosis } from "./diagnosis/feature.ts";
 import { dns } from "./dns/feature.ts";
 import { escapes } from "./escapes/feature.ts";
 import { health } from "./health/feature.ts";
+import { incidents } from "./incidents/feature.ts";
 import { maintenance } from "./maintenance/feature.ts";
 import { proxy } from "./proxy/feature.ts";
 import { readiness } from "./readiness/feature.ts";
@@ -33,6 +34,7 @@ export const features: readonly Feature[] = [
   dns,
   maintenance,
   diagnosis,
+  incidents,
   readiness,
   apply,
   compat,
@@ -85,6 +87,7 @@ export const order: Order = {
     "format",
     "removedMachines",
     // Independent of the others
+    "outages",
     "firewalls",
     "publishedPorts",
     "applies",

@@ -48,7 +48,7 @@ interface Arrival {
   readonly to?: string;
   placedMs?: number;
   isUnhealthy?: boolean;
-  /** When it recovered, if it was unhealthy at first. */
+  /** When it became ready. Before format 13, an event says so only if it was unhealthy at first. */
   healthyMs?: number;
   /** The unit was started again or moved since, so its present state says nothing about this outage. */
   isPast?: boolean;
@@ -101,6 +101,7 @@ export function outagesIn(
 /** Notes what an event says about a unit's start after its failover. Returns true if the failover goes on to another machine. */
 function followStart(arrival: Arrival, { kind, at }: EventView): boolean {
   const { placedMs = at, isUnhealthy, healthyMs, isPast } = arrival;
+  if (kind === "recovered") arrival.healthyMs ??= at;
   if (isPast || healthyMs !== undefined) return false;
   if (kind === "moving" && (isUnhealthy || at - placedMs < ONWARD_MS_MAX)) return true;
   if (kind === "unhealthy") arrival[at - placedMs < START_MS_MAX ? "isUnhealthy" : "isPast"] = true;
@@ -120,6 +121,7 @@ const failsOver = (unit: UnitView | undefined): boolean =>
 function readyMsOf(view: UnitView | undefined, arrival: Arrival, nowMs: number): number | undefined {
   const { to, placedMs, healthyMs, isUnhealthy, isPast } = arrival;
   if (placedMs === undefined || healthyMs !== undefined) return healthyMs;
+  if (view?.downSince && Date.parse(view.downSince) <= placedMs) return undefined;
   const seen = view?.observed.find(({ machine }) => machine.id === to);
   // If the time of its first start is not known, the placement stands in for it.
   const sinceMs = seen?.since ? Date.parse(seen.since) : placedMs;

@@ -3,6 +3,7 @@ import type { MachineView } from "../api/contract/machine.ts";
 import type { UnitView } from "../api/contract/unit.ts";
 import type { ViewContext } from "./actions.ts";
 import { formatAddress } from "./address.ts";
+import { lossCard, lossesIn } from "./lost-writes.ts";
 import { moveCard, movesIn } from "./moves.ts";
 import { callMachine, compareNames, membersWords, plural, spanWords } from "./names.ts";
 import { type AffectedUnit, type Outage, outagesIn } from "./outages.ts";
@@ -42,14 +43,20 @@ function outageCard(context: ViewContext, outage: Outage): VNode {
   const place = live.cluster.machines.get(machine) ?? { id: machine, address: "" };
   const isOver = overMs !== undefined;
   const took = spanWords((overMs ?? nowMs) - sinceMs);
+  const hasLoss = lossesIn(live.cluster.units).some(
+    (loss) => loss.machine.id === machine && Date.parse(loss.at) >= sinceMs,
+  );
+  const end = hasLoss
+    ? state("trouble", `ended after ${took}, with lost writes`)
+    : state("well", `resolved after ${took}`);
   return h(
     "section",
-    { class: `outage ${isOver ? "over" : ""}`, key: `outage ${machine} ${sinceMs}` },
+    { class: `outage ${isOver && !hasLoss ? "over" : ""}`, key: `outage ${machine} ${sinceMs}` },
     h(
       "div",
       { class: "head" },
       h("h2", {}, "Outage of ", machineLink(place)),
-      isOver ? state("well", `resolved after ${took}`) : state("trouble", `ongoing for ${took}`),
+      isOver ? end : state("trouble", `ongoing for ${took}`),
     ),
     h(
       "ol",
@@ -181,6 +188,7 @@ export function overview(context: ViewContext): readonly (VNode | null)[] {
       mark(condition),
       h("div", {}, h("h1", { tabindex: -1 }, words), h("p", {}, summary(context))),
     ),
+    ...lossesIn(cluster.units).map((loss) => lossCard(context, loss)),
     ...moves.slice(0, OUTAGES).map((move) => moveCard(context, move)),
     moves.length > OUTAGES
       ? h("p", { key: "other moves" }, `${plural(moves.length - OUTAGES, "other move")} in progress`)

@@ -145,7 +145,7 @@ export function unitTable(
         heading("state"),
         heading("machine"),
         h("th", { scope: "col", class: "wide" }, "Health"),
-        h("th", { scope: "col", class: "wide" }, "Backup"),
+        h("th", { scope: "col", class: "wide" }, "Copy or backup"),
       ),
     ),
     h("tbody", {}, units.map(row)),
@@ -264,7 +264,7 @@ function details(unit: UnitView, nowMs: number): VNode {
       replication &&
       `${replication.role}${replication.lagBytes === undefined ? "" : `, ${replication.lagBytes.toLocaleString("en")} bytes behind`}`,
     Health: health && [health.status, health.since ? [", ", ago(Date.parse(health.since), nowMs)] : null],
-    Backup: backup && [
+    [backup?.copiedTo ? "Copy" : "Backup"]: backup && [
       backup.at === null ? "none yet" : ago(Date.parse(backup.at), nowMs),
       `, by ${backup.by}`,
       backup.isLate ? " (overdue)" : "",

@@ -204,6 +204,9 @@ test("an outage is resolved when its services are ready, not when they are activ
   assert.is(endWith(health("unhealthy"), [event(18_000, "unhealthy")]), undefined);
   assert.is(endWith(health("starting"), [event(18_000, "unhealthy"), event(19_000, "restarted")]), undefined);
   assert.is(endWith(health("healthy"), [event(18_000, "unhealthy"), event(106_000, "healthy")]), 106_000);
+  const restarted = event(9_000, "desired");
+  assert.is(endWith({ downSince: new Date(1_000).toISOString() }, [restarted]), undefined);
+  assert.is(endWith(health("starting"), [restarted, event(61_000, "recovered")]), 61_000);
   const onward = [event(9_000, "moving"), event(9_500, "released"), event(9_600, "placed", machineView(3))];
   assert.is(endWith({ observed: seen("activating", "start", machineView(3)) }, onward), undefined);
   assert.is(endWith({ observed: seen("active", "running", machineView(3)) }, onward), 9_600);

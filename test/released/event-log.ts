@@ -228,6 +228,12 @@ export function* eventLog(state) {
   yield { kind: "drain", ...boot("b") };
   yield { kind: "suspect", machine: "b", reason: "connection refused" };
   yield { kind: "confirm-dead", machine: "b", held: [held(second)], operator: "kim", earlyMs: 1_200 };
+  if (state.format >= 13) {
+    yield { kind: "enrol", machine: enrolment("spare") };
+    yield { kind: "machine-up", machine: "spare", bootId: "1" };
+    yield place(second, "spare");
+    yield { kind: "outage-ended", unit: second, machine: "spare" };
+  }
   yield { kind: "remove-machine", machine: "b" };
   yield { kind: "forget-machine", machine: "b" };
 

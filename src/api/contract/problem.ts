@@ -54,6 +54,7 @@ export const problemKinds = {
   "volume-degraded": "warning",
   "volume-full": "critical",
   "backup-shared": "warning",
+  "writes-lost": "info",
   "backup-slow": "info",
   "unit-moving": "info",
 } as const satisfies Record<string, Severity>;

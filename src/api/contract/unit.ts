@@ -258,6 +258,18 @@ export const unitView = z.strictObject({
     .boolean()
     .optional()
     .describe("for a backup unit: true if another cluster also writes to its repository"),
+  downSince: instant.optional().describe("when the service lost its machine; absent once it is ready again"),
+  lostWrites: z
+    .array(
+      z.strictObject({
+        at: instant.describe("when the service started without them"),
+        missingMs: z.number().nullable().describe("the period that they cover at most; null if unknown"),
+        machine: machineRef,
+        path: z.string(),
+      }),
+    )
+    .optional()
+    .describe("the set-aside directories with writes that a failover has lost"),
   slowSnapshots: z
     .strictObject({
       durationMs: z.number(),

@@ -99,7 +99,8 @@ function whyUnprotected(view: View, name: string): string | undefined {
   // Only the existence of a backup matters here, so any time will do.
   const loss = dataLossOf(view, name, 0);
   if (loss === undefined || isAcceptableLoss(loss)) return undefined;
-  if (loss.kind === "writes") return loss.missingMs === null ? "there is no backup yet" : undefined;
+  if (loss.kind === "writes")
+    return loss.missingMs === null ? `there is no ${loss.isCopy ? "copy" : "backup"} yet` : undefined;
   const { directory, description = directory, remedy } = loss;
   return `${description} is on a local disk and is neither replicated nor backed up${remedy ? `; ${remedy}` : ""}`;
 }
@@ -219,12 +220,22 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
     escapes: leader.escapes.of(name),
     isWalArchiveFailing: leader.walArchives.isFailing(name) || undefined,
     isRepositoryShared: leader.snapshotCosts.isShared(name) || undefined,
+    downSince: dateOf(state.downSince.get(name) ?? null) ?? undefined,
+    lostWrites: viewLostWrites(state, name),
     slowSnapshots: cost && { ...cost, remedy: remedyFor(leader, name) },
     trial: record?.trial ? (true as const) : undefined,
     undone: record?.undone && {
       ...record.undone,
       ...(hasRestorePoint(leader.view.state, record) && { hasSnapshot: true as const }),
     },
+  });
+}
+
+/** The data on a removed machine are out of reach. */
+function viewLostWrites({ newestData, machines }: ClusterState, unit: string): UnitView["lostWrites"] {
+  return newestData.get(unit)?.lostWrites?.flatMap(({ machine, at, missingMs, path }) => {
+    const host = machines.get(machine);
+    return host ? { at: new Date(at).toISOString(), missingMs, machine: refer(host), path } : [];
   });
 }
 

@@ -27,7 +27,9 @@ function printStatus(unit: UnitView, { outputs }: StatusAnswer): number {
   for (const backup of [unit.backup ?? [], unit.archive ?? []].flat()) {
     const nowMs = systemClock.wall();
     const verified = formatVerified(backup, nowMs);
-    print(`    Backup: ${formatBackup(backup, nowMs)}, by ${backup.by}; verified: ${verified}`);
+    print(
+      `${backup.copiedTo ? "      Copy" : "    Backup"}: ${formatBackup(backup, nowMs)}, by ${backup.by}; verified: ${verified}`,
+    );
   }
   if (outputs.length === 0) {
     tell(`Unit ${unit.name} does not appear to be loaded.`);

@@ -15,6 +15,7 @@ import { type Notifier, type NotifierOptions, openNotifier, progressFile } from 
 
 const REPORT_MS = 5_000;
 const NOTIFY_MS = 2_000;
+const DELIVER_MS = 500;
 
 export interface Monitor {
   readonly reports: ReadonlyMap<string, MemberReport>;
@@ -83,8 +84,9 @@ export function createMonitor(
       // A webhook that is configured again later must not receive the events from the time between.
       if (!config.webhook) return rm(join(config.data_dir, progressFile), { force: true });
       notifier = await openNotifier(config.webhook, openDisk(config.data_dir), options);
-      void repeat(NOTIFY_MS, notifier.check);
-      void repeat(NOTIFY_MS, notifier.save);
+      const { check, checkQuorum, deliver, save } = notifier;
+      for (const work of [check, checkQuorum, save]) void repeat(NOTIFY_MS, work);
+      void repeat(DELIVER_MS, deliver);
     },
   };
 }

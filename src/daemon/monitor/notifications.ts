@@ -1,34 +1,25 @@
-import {
-  describeProblem,
-  needsAttention,
-  type Problem,
-  type Severity,
-  subjectOf,
-} from "../../api/contract/problem.ts";
+// The contents of notifications.
+
+import { isLaunched } from "../../api/contract/health.ts";
+import type { Severity } from "../../api/contract/problem.ts";
+import type { UnitView } from "../../api/contract/unit.ts";
 import { type EventId, formatId } from "../../api/views/event.ts";
 import { type ClusterEvent, worded } from "../../core/cluster/events.ts";
 import { nameMachines } from "../../core/cluster/machine-names.ts";
 import type { HistoryEntry } from "../../core/cluster/placement-history.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
-
-/** One entry of a webhook request: see docs/reference/metrics.md. */
-export interface Notification {
-  readonly id: string;
-  readonly kind: string;
-  readonly status: "occurred" | "firing" | "resolved";
-  readonly severity: Severity;
-  readonly subject: string;
-  readonly at: string;
-  readonly message: string;
-}
+import { parseUnitName } from "../../core/unit/name.ts";
+import { describeLostWrites, readCommand } from "../../features/datasets/routes/lost-writes.ts";
+import type { Alert, Incident, Notification } from "../../features/incidents/state.ts";
+import { spanWords } from "../../page/names.ts";
 
 type History = Pick<ClusterState, "events" | "stays" | "machines">;
 
-/** Returns a notification if the event is a failover or a loss of data. */
-export function notificationOf(history: History, event: ClusterEvent, id: EventId): Notification | undefined {
+/** Returns an alert if the event is a failover or a loss of data. */
+export function alertOfEvent(history: History, event: ClusterEvent, id: EventId): Alert | undefined {
   const { unit = "", at } = event;
   const [previous, current] = (history.stays.get(unit) ?? []).filter(({ since }) => since <= at).slice(-2);
-  const occurred = (kind: string, severity: Severity, message: string): Notification => ({
+  const occurred = (kind: string, severity: Severity, message: string): Alert => ({
     id: formatId(id),
     kind,
     status: "occurred",
@@ -57,6 +48,13 @@ function wasForcedOut(
   { machine, since, leaving, left }: HistoryEntry,
 ): boolean {
   if (!left || left.awayFrom === null) return false;
+  const reboot = events.findLast(
+    (event) =>
+      event.machine === machine && event.at <= left.at && ["reboot-turn", "reboot-over"].includes(event.kind),
+  );
+  // A unit that cannot move waits for a planned reboot.
+  if (reboot?.kind === "reboot-turn" && !leaving && ["stopped", "new-boot"].includes(left.proof))
+    return false;
   if (left.proof !== "stopped") return true;
   const during = events.filter(
     (event) => event.machine === machine && event.at >= since && event.at <= left.at,
@@ -68,49 +66,94 @@ function wasForcedOut(
   return last?.kind === "failed" || last?.kind === "unhealthy";
 }
 
-/** Longer than a failover, so that its intermediate states are not reported. */
-const FIRE_AFTER_MS = 15_000;
-/** Longer than an election, and about as long as exclusive units keep running without a leader. */
-const QUORUM_AFTER_MS = 3_000;
-/** A unit that crashes repeatedly, or a backup that is retried, looks healthy in between. */
-const RESOLVE_AFTER_MS = 15_000;
+/** When the downtime began that led to this event. */
+export function downtimeStartOf(
+  { stays, events, downSince }: ClusterState,
+  { unit = "", kind, at }: ClusterEvent,
+): number {
+  if (kind === "placed")
+    return stays.get(unit)?.findLast(({ left }) => left && left.at <= at)?.left?.awayFrom ?? at;
+  if (kind !== "failed-over") return at;
+  const { template } = parseUnitName(unit);
+  const election = events.findLast(
+    (one) => one.kind === "electing" && one.at <= at && "template" in one && one.template === template,
+  );
+  return Math.min(election?.at ?? at, downSince.get(election?.unit ?? "") ?? at);
+}
 
-const delayOf = ({ kind }: Problem): number =>
-  kind === "backup-failed" ? 0 : kind === "no-quorum" ? QUORUM_AFTER_MS : FIRE_AFTER_MS;
+export const DETAILS_MAX = 20;
 
-/**
- * Turns successive verdicts into notifications, once when a problem has lasted and once when it is over. A member that does not
- * lead can judge only quorum: it forgets the other problems, which the new leader reports again.
- */
-export function createProblemTracker(member: string) {
-  const open = new Map<string, { problem: Problem; firstMs: number; lastMs: number; isFiring: boolean }>();
-  return (problems: readonly Problem[], isLeader: boolean, nowMs: number, wallMs: number): Notification[] => {
-    for (const problem of problems.filter(needsAttention)) {
-      const key = `${problem.kind}/${subjectOf(problem)}`;
-      open.set(key, { firstMs: nowMs, isFiring: false, ...open.get(key), problem, lastMs: nowMs });
-    }
-    const notifications: Notification[] = [];
-    for (const [key, entry] of open) {
-      const { problem, firstMs, lastMs, isFiring } = entry;
-      const notify = (status: Notification["status"]) =>
-        notifications.push({
-          id: `${member}/${key}/${wallMs}`,
-          kind: problem.kind,
-          status,
-          severity: problem.severity,
-          subject: subjectOf(problem),
-          at: new Date(wallMs).toISOString(),
-          message: `${describeProblem(problem)}${problem.kind === "no-quorum" ? ` (as seen by member ${member})` : ""}`,
-        });
-      if (!isLeader && problem.kind !== "no-quorum") open.delete(key);
-      else if (nowMs - lastMs >= RESOLVE_AFTER_MS) {
-        open.delete(key);
-        if (isFiring) notify("resolved");
-      } else if (!isFiring && lastMs - firstMs >= delayOf(problem)) {
-        entry.isFiring = true;
-        notify("firing");
-      }
-    }
-    return notifications;
-  };
+export const isLoss = ({ kind }: Alert): boolean => kind === "data-loss";
+
+/** The circumstances of a notification. */
+export interface Occasion {
+  readonly key: string;
+  readonly wallMs: number;
+  readonly isOutage: boolean;
+  readonly units: readonly UnitView[];
+}
+
+/** One notification for all these alerts. It takes its fields from the first, or from the same alert of the main unit. */
+export function announce(
+  { name, since }: Incident,
+  alerts: readonly Alert[],
+  { key }: Occasion,
+  isOver = false,
+): Notification[] {
+  const [first] = alerts;
+  if (!first) return [];
+  const isMain = ({ kind, subject }: Alert): boolean =>
+    kind === first.kind && [name, `${name}.service`].includes(subject);
+  const lead = (first.status === "occurred" && alerts.find(isMain)) || first;
+  const details = [...new Set([lead, ...alerts])].slice(0, DETAILS_MAX);
+  return [
+    {
+      ...lead,
+      incident: { id: `${key}/${since}`, name, since: new Date(since).toISOString(), isOver },
+      details,
+    },
+  ];
+}
+
+/** Receivers pair `firing` with `resolved` by kind and subject, and select losses by kind, so the end must serve both. */
+export function conclude(incident: Incident, occasion: Occasion): Notification[] {
+  const { name, since, firing, events, held, healthyAt } = incident;
+  const { key, wallMs, isOutage } = occasion;
+  const downtimeMs = Math.max(0, (healthyAt ?? wallMs) - since);
+  const resolve = (alert: Alert): Alert => ({
+    ...alert,
+    id: `${alert.id}/resolved`,
+    status: "resolved",
+    at: new Date(wallMs).toISOString(),
+  });
+  // An incident that got worse may have fired the same problem twice.
+  const resolved = [...new Map(firing.map((one) => [`${one.kind}/${one.subject}`, resolve(one)])).values()];
+  const ends = [...events.filter((event) => isLoss(event) && held.includes(event.id)).slice(-1), ...resolved];
+  const recovered = announce(incident, events, occasion).map((one) => resolve({ ...one, kind: "recovered" }));
+  return (ends.length > 0 ? ends : recovered).map((alert) => ({
+    ...alert,
+    ...(isOutage && { message: describeOutage(incident, downtimeMs, occasion), downtimeMs }),
+    incident: { id: `${key}/${since}`, name, since: new Date(since).toISOString(), isOver: true },
+    details: [...events, ...resolved],
+  }));
+}
+
+function describeOutage(
+  { name, since, events, firing }: Incident,
+  downtimeMs: number,
+  { units }: Occasion,
+): string {
+  const hasReplicas = units.some((unit) => unit.isGlobal || (unit.replicaOf === name && !unit.replication));
+  const downtime = `${name} ${hasReplicas ? "had replicas down" : "was down"} for ${spanWords(downtimeMs)}`;
+  const present = units.some(isLaunched) ? "it is healthy again" : "it has been stopped";
+  const setAside = units.flatMap(({ name: unit, lostWrites = [] }) =>
+    lostWrites.filter(({ at }) => Date.parse(at) >= since).map((lost) => ({ unit, lost })),
+  );
+  const losses = events.filter(isLoss).map(({ message }) => message);
+  if (losses.length > setAside.length) return `${downtime} and lost data; ${present}. ${losses.join("; ")}`;
+  if (setAside.length === 0)
+    return `${downtime}; ${present}${firing[0] ? `. The problem was: ${firing[0].message}` : ""}`;
+  const amounts = setAside.map(({ lost }) => describeLostWrites(lost)).join(" and ");
+  const commands = setAside.map(({ unit, lost }) => readCommand(unit, lost)).join("; ");
+  return `${downtime} and ${amounts}; ${present}. To read the lost writes, run ${commands}`;
 }

@@ -6,14 +6,25 @@ import { inTurns, type Leading } from "../../api/routes/leading.ts";
 import { viewCluster } from "../../api/views/cluster.ts";
 import { type EventId, formatId, isAfter, numbered, parseId } from "../../api/views/event.ts";
 import type { Replica } from "../../core/cluster/apply.ts";
-import type { ClusterState } from "../../core/cluster/state.ts";
+import { supports } from "../../core/format.ts";
+import { resultOf } from "../../core/leader/propose.ts";
 import type { Consensus } from "../../core/raft/consensus.ts";
 import type { Disk } from "../../core/raft/disk.ts";
+import {
+  emptyLedger,
+  type Ledger,
+  type LedgerUpdate,
+  type Notification,
+  OUTBOX_MAX,
+  updateLedger,
+} from "../../features/incidents/state.ts";
 import type { Clock } from "../../util/clock.ts";
 import { describeError } from "../../util/error.ts";
 import type { Log } from "../../util/log.ts";
 import type { Config } from "../config.ts";
-import { createProblemTracker, type Notification, notificationOf } from "./notifications.ts";
+import { createIncidentTracker, type Observation } from "./incidents.ts";
+import { alertOfEvent, downtimeStartOf } from "./notifications.ts";
+import { clusterAlone, subjectsOf } from "./subjects.ts";
 
 export interface NotifierOptions {
   readonly consensus: Consensus;
@@ -23,16 +34,40 @@ export interface NotifierOptions {
   leading(): Leading | undefined;
 }
 
-export interface Notifier extends Pick<Outbox, "skipTo" | "report"> {
-  /** Evaluates the health of the cluster, and sends the notifications that are due. */
+export interface Notifier {
+  /** On the leader: evaluates the health of the cluster, and queues the notifications that are due. */
   check(): Promise<void>;
-  /** Stores the position of the outbox, so that a restart repeats no old events. */
+  /** The same for quorum, on every member. It is separate, because `check` may be waiting for a quorum. */
+  checkQuorum(): Promise<void>;
+  /** Sends the queued notifications, unless the backoff after a failure has not passed. */
+  deliver(): Promise<void>;
+  /** Stores the position in the events, so that a restart repeats no old ones. */
   save(): Promise<void>;
+  /** Another member has delivered the events up to this ID. */
+  skipTo(id: string | undefined): void;
+  report(): { readonly notifiedUpTo: string; readonly webhookError: string | undefined };
 }
 
 export const progressFile = "webhook.json";
 const progressSchema = z.object({ sinceMs: z.number(), notifiedUpTo: z.string() });
 
+const BATCH_MAX = 100;
+const RETRY_MS_MAX = 60_000;
+/** After a planned reboot or an upgrade, a member needs some time to hear from the leader. */
+const STARTUP_MS = 15_000;
+
+/** A ledger, with the means to change it. */
+interface Store {
+  readonly ledger: Ledger;
+  update(update: LedgerUpdate): Promise<unknown>;
+}
+
+function storeInMemory(): Store {
+  const ledger = emptyLedger();
+  return { ledger, update: async (update) => updateLedger(ledger, update) };
+}
+
+/** A notification is committed before it is sent, and removed afterwards, so a new leader neither loses nor recreates it. */
 export async function openNotifier(
   webhook: NonNullable<Config["webhook"]>,
   disk: Disk,
@@ -41,30 +76,90 @@ export async function openNotifier(
   const stored = await readProgress(disk, log);
   const sinceMs = stored?.sinceMs ?? clock.wall();
   let saved = stored?.notifiedUpTo;
-  const track = createProblemTracker(consensus.id);
-  const outbox = createOutbox({
-    state: replica.state,
-    clock,
-    log,
-    sinceMs,
-    post: (batch) => postWebhook(webhook, consensus.id, batch),
+  const { state } = replica;
+  const startedMs = clock.now();
+  const trackQuorum = createIncidentTracker(consensus.id);
+  let trackCluster = createIncidentTracker(consensus.id);
+  const sender = createSender((batch) => postWebhook(webhook, consensus.id, batch), clock, log);
+  const quorum = storeInMemory();
+  /** Used while members of an earlier release cannot store the ledger. */
+  let unreplicated = storeInMemory();
+  let position: EventId = { index: 0, place: 0 };
+  let hasSeenLeader = false;
+
+  const skipTo = (text: string | undefined): void => {
+    const id = parseId(text ?? "");
+    if (id && isAfter(id, position)) position = id;
+  };
+  const replicated = ({ leader }: Leading): Store => ({
+    ledger: state,
+    update: async (update) => resultOf(await leader.propose({ kind: "incidents-changed", ...update })),
   });
-  outbox.skipTo(saved);
+
+  function newEvents({ lastAlertId }: Ledger): Observation["events"] {
+    const last = parseId(lastAlertId ?? "") ?? position;
+    return numbered(state.events)
+      .filter(({ id, event }) => isAfter(id, position) && isAfter(id, last) && event.at >= sinceMs)
+      .flatMap(({ id, event }) => {
+        const alert = alertOfEvent(state, event, id);
+        return alert ? { alert, since: downtimeStartOf(state, event) } : [];
+      })
+      .slice(0, BATCH_MAX);
+  }
+
+  async function record(store: Store, update: LedgerUpdate): Promise<void> {
+    const { incidents = [], notifications = [] } = update;
+    const dropped = store.ledger.outbox.length + notifications.length - OUTBOX_MAX;
+    if (dropped > 0) log("warning", `the webhook queue is full: ${dropped} notifications dropped`);
+    if (incidents.length + notifications.length > 0 || update.lastAlertId) await store.update(update);
+  }
+
+  skipTo(saved);
   return {
-    skipTo: outbox.skipTo,
-    report: outbox.report,
+    skipTo,
+    report: () => ({ notifiedUpTo: formatId(position), webhookError: sender.error() }),
     check: async () => {
       const here = leading();
+      if (!here) {
+        trackCluster = createIncidentTracker(consensus.id);
+        unreplicated = storeInMemory();
+        return;
+      }
+      const cluster = await inTurns(viewCluster(here));
+      const store = supports(state, "incidents") ? replicated(here) : unreplicated;
+      const { ledger } = store;
+      const [nowMs, wallMs] = [clock.now(), clock.wall()];
+      const subjects = subjectsOf(cluster, here.leader.view, wallMs);
+      const [problems, events] = [findProblems(cluster), newEvents(ledger)];
+      const isHolding =
+        ledger.outbox.length > 0 || [...ledger.incidents.values()].some(({ held }) => held.length > 0);
+      // An event must not be judged again after the history that explains it has expired.
+      if (events.length === 0 && !isHolding) skipTo(formatId(numbered(state.events).at(-1)?.id ?? position));
+      await record(store, trackCluster(ledger, { subjects, problems, events, nowMs, wallMs }));
+    },
+    checkQuorum: () => {
       const { leader, voters } = consensus.status();
+      const [nowMs, wallMs] = [clock.now(), clock.wall()];
+      hasSeenLeader ||= leader !== undefined;
       // A new member has no leader until it has been added to the cluster.
-      const quorum = leader === undefined && voters.includes(consensus.id) ? [noQuorum] : [];
-      const problems = here ? findProblems(await inTurns(viewCluster(here))) : quorum;
-      outbox.add(track(problems, here !== undefined, clock.now(), clock.wall()));
-      // A slow receiver must not delay the next check.
-      void outbox.flush(here !== undefined);
+      const isLost =
+        leader === undefined &&
+        voters.includes(consensus.id) &&
+        (hasSeenLeader || nowMs - startedMs >= STARTUP_MS);
+      const problems = isLost
+        ? [{ ...noQuorum, detail: `${noQuorum.detail} (as seen by member ${consensus.id})` }]
+        : [];
+      return record(
+        quorum,
+        trackQuorum(quorum.ledger, { subjects: clusterAlone, problems, events: [], nowMs, wallMs }),
+      );
+    },
+    deliver: () => {
+      const here = leading();
+      return sender.flush([quorum, unreplicated, ...(here ? [replicated(here)] : [])]);
     },
     save: async () => {
-      const { notifiedUpTo } = outbox.report();
+      const notifiedUpTo = formatId(position);
       if (notifiedUpTo === saved) return;
       await disk.replace(progressFile, Buffer.from(JSON.stringify({ sinceMs, notifiedUpTo })));
       saved = notifiedUpTo;
@@ -85,74 +180,46 @@ async function readProgress(disk: Disk, log: Log): Promise<z.infer<typeof progre
   }
 }
 
-const BATCH_MAX = 100;
-const QUEUE_MAX = 1_000;
-const RETRY_MS_MAX = 60_000;
-
-interface OutboxOptions {
-  readonly state: Pick<ClusterState, "events" | "stays" | "machines">;
-  readonly clock: Clock;
-  readonly log: Log;
-  /** Events from before this time, when the webhook was configured, are not sent. */
-  readonly sinceMs: number;
-  post(notifications: readonly Notification[]): Promise<void>;
+interface Sender {
+  flush(stores: readonly Store[]): Promise<void>;
+  error(): string | undefined;
 }
 
-/**
- * Delivers notifications at least once. Events need no queue: they are replicated, and the members share the position up to
- * which they were delivered, so a new leader continues there.
- */
-export function createOutbox({ state, clock, log, sinceMs, post }: OutboxOptions) {
-  const queue: Notification[] = [];
-  let position: EventId = { index: 0, place: 0 };
-  let error: string | undefined;
-  let failures = 0;
-  let nextMs = 0;
+function createSender(
+  post: (batch: readonly Notification[]) => Promise<void>,
+  clock: Clock,
+  log: Log,
+): Sender {
+  let failure: { readonly error: string; readonly count: number; readonly retryMs: number } | undefined;
 
-  const advance = (id: EventId | undefined): void => {
-    if (id && isAfter(id, position)) position = id;
-  };
-
-  async function flush(isLeader: boolean): Promise<void> {
-    if (clock.now() < nextMs) return;
-    const events: Notification[] = [];
-    let last: EventId | undefined;
-    for (const { id, event } of isLeader ? numbered(state.events) : []) {
-      const found = isAfter(id, position) && event.at >= sinceMs && notificationOf(state, event, id);
-      last = id;
-      if (found && events.push(found) === BATCH_MAX) break;
-    }
-    const problems = queue.splice(0, BATCH_MAX);
-    nextMs = Number.POSITIVE_INFINITY;
+  async function send(store: Store): Promise<void> {
+    const batch = store.ledger.outbox.slice(0, BATCH_MAX);
+    if (clock.now() < (failure?.retryMs ?? 0)) return;
     try {
-      if (events.length + problems.length > 0) await post([...events, ...problems]);
-      advance(last);
-      error = undefined;
-      failures = 0;
-      nextMs = 0;
+      await post(batch);
     } catch (cause) {
-      queue.unshift(...problems);
-      error = describeError(cause);
-      if (failures === 0) log("warning", `webhook delivery failed and will be retried: ${error}`);
-      nextMs = clock.now() + Math.min(RETRY_MS_MAX, 1_000 * 2 ** failures++);
+      const [error, count] = [describeError(cause), failure?.count ?? 0];
+      if (count === 0) log("warning", `webhook delivery failed and will be retried: ${error}`);
+      failure = {
+        error,
+        count: count + 1,
+        retryMs: clock.now() + Math.min(RETRY_MS_MAX, 1_000 * 2 ** count),
+      };
+      return;
     }
+    failure = undefined;
+    await store.update({ delivered: batch.map(({ id }) => id) });
   }
 
   return {
-    /** Sends one request, unless another is running or the backoff has not passed. */
-    flush,
-    add: (notifications: readonly Notification[]): void => {
-      queue.push(...notifications);
-      const dropped = queue.splice(0, Math.max(0, queue.length - QUEUE_MAX));
-      if (dropped.length > 0)
-        log("warning", `the webhook queue is full: ${dropped.length} notifications dropped`);
+    error: () => failure?.error,
+    flush: async (stores) => {
+      const waiting = stores.filter(({ ledger }) => ledger.outbox.length > 0);
+      if (waiting.length === 0) failure = undefined;
+      for (const store of waiting) await send(store);
     },
-    skipTo: (id: string | undefined): void => advance(parseId(id ?? "")),
-    report: () => ({ notifiedUpTo: formatId(position), webhookError: error }),
   };
 }
-
-type Outbox = ReturnType<typeof createOutbox>;
 
 const TIMEOUT_MS = 10_000;
 /** Chat services limit the length of a message. */

@@ -172,6 +172,9 @@ export function describeReady(answer: ReadyAnswer, nowMs: number): string[] {
   );
   const all = [...machines.flatMap(({ groups }) => groups), ...waiting, ...failing];
   const groups = new Map(all.map((group) => [group.units[0] ?? "", formatGroup(group)]));
+  const losses = machines.flatMap(({ groups }) => groups.flatMap(({ data }) => data));
+  const snapshotOf = (unit: string): string =>
+    losses.some((loss) => loss.unit === unit && loss.kind === "writes" && loss.isCopy) ? "copy" : "backup";
   const lost = lostIn(answer);
   const names = [...groups].flatMap(([first, name]) =>
     lost.has(first) ? [name.includes(",") && !name.endsWith(")") ? `(${name})` : name] : [],
@@ -192,13 +195,12 @@ export function describeReady(answer: ReadyAnswer, nowMs: number): string[] {
       `  ${shortName(machine)}: ${problem}`,
     ]),
     ...lateBackups.map(({ unit, by, at }) => {
-      const age =
-        at === null ? "no backup exists" : `the latest is ${formatTimeSpan(nowMs - Date.parse(at))} old`;
-      return `The backup of ${unit} is overdue (${age}); run flotillactl journal ${by}`;
+      const age = at === null ? "none exists" : `the latest is ${formatTimeSpan(nowMs - Date.parse(at))} old`;
+      return `The ${snapshotOf(unit)} of ${unit} is overdue (${age}); run flotillactl journal ${by}`;
     }),
     ...badBackups.map(
       ({ unit, problem }) =>
-        `The backup of ${unit} failed its last verification (${problem}); run flotillactl backup verify ${unit}`,
+        `The ${snapshotOf(unit)} of ${unit} failed its last verification (${problem}); run flotillactl backup verify ${unit}`,
     ),
     ...(silent.length > 0
       ? [`Could not check whether units can start on ${someOf(silent.map(shortName))}: no response`]
@@ -347,10 +349,11 @@ const describeData = (group: GroupLossView): string[] =>
       const note = isDisposable ? "MaxDataLoss=infinity allows that" : remedy;
       return `    ${unit} would start without ${description}, which is on the failed machine's disk${note ? `; ${termsOf(group)(note)}` : ""}`;
     }
+    const snapshot = loss.isCopy ? "copy" : "backup";
     if (loss.missingMs === null)
-      return `    ${loss.unit} would start without its data: there is no backup yet`;
+      return `    ${loss.unit} would start without its data: there is no ${snapshot} yet`;
     const age = `${formatTimeSpan(loss.missingMs)} old${loss.isLate ? ", which exceeds its limit" : ""}`;
-    return `    ${loss.unit} would lose recent writes: its latest backup is ${age}`;
+    return `    ${loss.unit} would lose recent writes: its latest ${snapshot} is ${age}`;
   });
 
 /** The answer about a unit, with its last lines if it fails. */
@@ -447,7 +450,7 @@ function explainDetails(answer: WhyAnswer, journal: readonly string[], nowMs: nu
       : []),
     ...(unit.backup
       ? [
-          `Last successful backup: ${formatBackup(unit.backup, nowMs)}, by ${unit.backup.by}.`,
+          `Last successful ${unit.backup.copiedTo ? "copy" : "backup"}: ${formatBackup(unit.backup, nowMs)}, by ${unit.backup.by}.`,
           ...explainVerification(unit.name, unit.backup, nowMs),
         ]
       : []),

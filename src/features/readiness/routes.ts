@@ -353,6 +353,7 @@ const dataLoss = z.discriminatedUnion("kind", [
         "the age of the backup that the unit would start from; null if there is no backup and the unit would start without data",
       ),
     isLate: z.boolean().describe("the backup is older than BackupMaxAge= allows"),
+    isCopy: z.literal(true).optional().describe("the snapshot is on a standby, and not in a repository"),
   }),
   localDirectory.extend({
     kind: z.literal("state"),

@@ -177,6 +177,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     findEscapes: async () => [],
     measureData: async () => "",
     listData: async () => [],
+    locateData: async (directory) => directory,
     deleteData: (_, { path }) => act(`delete ${path}`, () => {}),
     deleteSuperseded: (directory, stay) => act(`delete ${directory} of ${stay}`, () => {}),
     askCopies: async ({ driver, stale = [] }) => {

@@ -34,6 +34,7 @@ import { dataOf, leftDirectoriesOf, noteLastPlacement } from "../scripts/data-ma
 import { accessFiles } from "../scripts/storage.ts";
 import { commitsSnapshots } from "../scripts/supplied-programs.ts";
 import { pinHoldersOf } from "../state/pins.ts";
+import { followLostWrites } from "./lost-writes.ts";
 import { secureData } from "./moves.ts";
 import { followSnapshotCosts } from "./snapshot-costs.ts";
 import { followWalArchives } from "./wal-archives.ts";
@@ -331,6 +332,7 @@ function createDatasets(context: LeaderContext): Part {
   const queues = [
     rotateKeys(context),
     checkReplicas(context),
+    followLostWrites(context),
     createQueue(context, agreeOn(context, decideDataset)),
     createQueue<string>(context, {
       decide: (unit) => decideFirstRun(context.situation(), unit),

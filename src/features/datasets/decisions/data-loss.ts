@@ -19,6 +19,8 @@ export type DataLoss =
       readonly missingMs: number | null;
       /** The backup is older than BackupMaxAge= allows. */
       readonly isLate: boolean;
+      /** The snapshot is on a standby, and not in a repository. */
+      readonly isCopy?: true;
     }
   /** It keeps state on the disk of its machine, and nothing brings that along. */
   | {
@@ -46,7 +48,10 @@ export function dataLossesOf(view: View, unit: string, wallMs: number): DataLoss
   if (!isRestored(view, unit)) return directories;
   const { at = null, isLate = false } = state.backups.get(unit) ?? {};
   const missingMs = at === null ? null : Math.max(0, wallMs - at);
-  return [...directories, { kind: "writes", unit, missingMs, isLate }];
+  return [
+    ...directories,
+    { kind: "writes", unit, missingMs, isLate, ...(specOf(catalog, unit).standby && { isCopy: true }) },
+  ];
 }
 
 /** The loss to name where there is room for one. Users do not expect to lose a directory of Data=, so that comes first. */

@@ -4,6 +4,7 @@
 #   directories.sh list DIRECTORY REPOSITORY [MOUNT...]
 #                                                prints KIND, STAY, BYTES, MODIFIED and PATH of each, separated by tabs
 #   directories.sh superseded DIRECTORY STAY     deletes the directory that the service last used in that placement
+#   directories.sh locate DIRECTORY STAY         prints the present path of that directory
 #   directories.sh delete DIRECTORY PATH STAY    deletes PATH, unless its placement has changed since it was listed
 #   directories.sh damaged REPLICA               sets a replica aside
 set -euo pipefail
@@ -88,6 +89,16 @@ case $1 in
   superseded)
     for path in "$directory" "$directory".before-*; do
       if [ -d "$path" ] && [ "$(stay_of "$path")" = "$3" ] && is_plain "$path"; then delete "$path" "$3"; fi
+    done
+    ;;
+  locate)
+    parent=$(dirname "$directory")
+    # An unmounted disk must not pass for deleted data.
+    mountpoint -q "$parent" || [ -n "$(ls -A "$parent")" ] || fail "$parent is empty, and may not be mounted"
+    exec 9<"$parent"
+    flock -w 30 9
+    for path in "$directory" "$directory".before-*; do
+      if [ -d "$path" ] && [ "$(stay_of "$path")" = "$3" ]; then printf 'found\t%s\n' "$path"; fi
     done
     ;;
   damaged)

@@ -14,6 +14,7 @@ import {
   deleteSuperseded,
   inspectPool,
   listData,
+  locateData,
   setReplicaAside,
   watchPool,
 } from "./storage.ts";
@@ -25,6 +26,7 @@ const operations = (bind: BindOperation, { checks, keyEdits }: SharedLimits) => 
     markData: bind(markData, checks),
     measureData: bind(measureData, 1),
     listData: bind(listData, 1),
+    locateData: bind(locateData, 1),
     deleteData: bind(deleteData, deletions),
     deleteSuperseded: bind(deleteSuperseded, deletions),
     checkReplica: bind(checkReplica, 1),

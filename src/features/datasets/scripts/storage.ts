@@ -57,6 +57,16 @@ export function parseDirectories(output: string): DataDirectory[] {
   }));
 }
 
+/** The present path of the directory that the service last used in placement `stay`; null if it was deleted. */
+export async function locateData(
+  connection: Connection,
+  directory: string,
+  stay: number,
+): Promise<string | null> {
+  const output = await run(connection, ["locate", directory, String(stay)], LIST_MS_MAX);
+  return /^found\t(.+)$/m.exec(output)?.[1] ?? null;
+}
+
 export async function deleteData(
   connection: Connection,
   directory: string,

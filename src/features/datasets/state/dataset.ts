@@ -91,7 +91,10 @@ function noteData(ctx: ApplyContext, command: NewestDataFound): Answer {
   // A replica on the same machine as the data would be lost with them.
   const copy = before?.copy && before.copy.machine !== machine ? { copy: before.copy } : {};
   const dataset = supports(ctx.state, "datasets") ? before : undefined;
-  const fields = dataset && carryOver(dataset, command, placement.since);
+  const fields = dataset && {
+    ...carryOver(dataset, command, placement.since),
+    ...withLostWrites(ctx, dataset, command),
+  };
   newestData.set(
     unit,
     isStale
@@ -130,6 +133,22 @@ function carryOver(before: NewestData, command: NewestDataFound, since: number):
   if (command.origin !== "restored") return kept;
   const left = before.departure?.isSaved ? [{ machine, stay }] : [];
   return { ...kept, restoredAt: since, superseded: [...superseded, ...left].slice(-SUPERSEDED_MAX) };
+}
+
+/** Keeps the earlier losses, and adds the writes that a restore has left on the previous machine. */
+function withLostWrites(
+  { state, at }: ApplyContext,
+  before: NewestData,
+  found: NewestDataFound,
+): DatasetFields {
+  const { lostWrites, machine, stay, paths, isMarked } = before;
+  const ms = unsavedMs(before, departureOf(state, found.unit, before));
+  const isLoss = found.origin === "restored" && found.machine !== machine && ms > 0;
+  if (!supports(state, "lost-writes") || !isLoss || !paths || !isMarked)
+    return lostWrites ? { lostWrites } : {};
+  const { directory } = paths;
+  const lost = { machine, stay, at, directory, path: directory, missingMs: Number.isFinite(ms) ? ms : null };
+  return { lostWrites: [...(lostWrites ?? []), lost].slice(-SUPERSEDED_MAX) };
 }
 
 /** Records in the placement history which writes a restored snapshot lacks, and returns their duration; null if it is unknown. */
@@ -190,6 +209,8 @@ interface DatasetFields {
   readonly acceptedIn?: number | undefined;
   /** Directories that lossless moves left behind, and that may be deleted. */
   readonly superseded?: readonly Superseded[] | undefined;
+  /** Format 13: the directories with writes that a failover has lost, oldest first. */
+  readonly lostWrites?: readonly LostWrites[] | undefined;
   /** Present from the replacement of a failing standby until the next successful replication. */
   readonly fallback?: Fallback | undefined;
   /** Secret: no view, event or message shows them. */
@@ -236,6 +257,19 @@ export interface Superseded {
   readonly stay: number;
 }
 
+export interface LostWrites {
+  /** The placement that made the writes. */
+  readonly machine: string;
+  readonly stay: number;
+  /** When the service started without them. */
+  readonly at: number;
+  /** The period that they cover at most; null if it is unknown. */
+  readonly missingMs: number | null;
+  /** The data directory of that placement, and where it is now. */
+  readonly directory: string;
+  readonly path: string;
+}
+
 /** The last usable replica. The fault may be on the sending side, and then no new standby ever gets a replica. */
 interface Fallback {
   readonly copy: Standby;
@@ -253,6 +287,7 @@ export const datasetCommands = {
   "data-rewound": decision(noteRewound, { format: 7 }),
   "data-waiting": decision(noteWaiting, { format: 7 }),
   "data-cleaned": decision(noteCleaned, { format: 7 }),
+  "lost-writes-located": decision(noteLocated, { format: 13 }),
   "replace-standby": decision(replaceStandby, { format: 7 }),
 };
 
@@ -421,6 +456,18 @@ function noteWaiting(ctx: ApplyContext, { unit, reason }: { unit: string; reason
 function noteCleaned(ctx: ApplyContext, { unit, stay }: Superseded & { unit: string }): Answer {
   return update(ctx, unit, ({ superseded }) => ({
     superseded: superseded?.filter((one) => one.stay !== stay),
+  }));
+}
+
+/** Without a path, the directory has been deleted. */
+function noteLocated(
+  ctx: ApplyContext,
+  { unit, stay, path }: { unit: string; stay: number; path: string | null },
+): Answer {
+  return update(ctx, unit, ({ lostWrites }) => ({
+    lostWrites: lostWrites?.flatMap((one) =>
+      one.stay !== stay ? one : path === null ? [] : { ...one, path },
+    ),
   }));
 }
 

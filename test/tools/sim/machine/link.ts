@@ -127,6 +127,7 @@ export async function connectSimulated(
       findEscapes: async () => [],
       measureData: async () => "",
       listData: async () => [],
+      locateData: async (directory) => directory,
       inspectPool: async () => undefined,
       mountUsers: async () => [],
       askResolver: async () => parseResolver(""),

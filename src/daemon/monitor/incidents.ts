@@ -1,0 +1,193 @@
+// Decides when an incident begins and ends.
+
+import { describeProblem, needsAttention, type Problem, subjectOf } from "../../api/contract/problem.ts";
+import type { Alert, Incident, Ledger, LedgerUpdate, Notification } from "../../features/incidents/state.ts";
+import { announce, conclude, DETAILS_MAX, isLoss, type Occasion } from "./notifications.ts";
+import { OUTAGE, type Subjects } from "./subjects.ts";
+
+const FIRE_AFTER_MS = 15_000;
+/** Longer than an election, and about as long as exclusive units keep running without a leader. */
+const QUORUM_AFTER_MS = 3_000;
+/** Longer than the default failover delay, so that the failover itself is the first notification. */
+const UNREACHABLE_AFTER_MS = 60_000;
+/** Work that is stuck must not hide its problems for good. */
+const EXPECTED_MS_MAX = 600_000;
+/** A unit that crashes repeatedly, or a backup that is retried, looks healthy in between. */
+const RESOLVE_AFTER_MS = 15_000;
+/** How long a failover or a data loss waits for the end of its incident. */
+const HELD_MS_MAX = 120_000;
+/** Limits the size of a log entry. The next check continues with the other incidents. */
+const CHANGES_MAX = 50;
+
+export interface Observation {
+  readonly subjects: Subjects;
+  readonly problems: readonly Problem[];
+  /** The failovers and data losses since the last update, each with the start of its downtime. */
+  readonly events: readonly { readonly alert: Alert; readonly since: number }[];
+  readonly nowMs: number;
+  readonly wallMs: number;
+}
+
+/** What one observation says about one incident. */
+interface Findings {
+  readonly name: string;
+  readonly problems: Alert[];
+  /** The problems that have lasted long enough for a notification. */
+  readonly due: Alert[];
+  readonly events: Alert[];
+  since: number;
+}
+
+/** The times at which a problem was seen, on the monotonic clock. */
+interface Sighting {
+  readonly firstMs: number;
+  lastMs: number;
+  expectedMs: number;
+}
+
+/** Returns a function that compares an observation with the ledger. It remembers only how long each problem has lasted. */
+export function createIncidentTracker(
+  member: string,
+): (ledger: Ledger, observation: Observation) => LedgerUpdate {
+  const sightings = new Map<string, Sighting>();
+
+  function sight(id: string, isExpected: boolean, nowMs: number): Sighting {
+    const sighting = sightings.get(id) ?? { firstMs: nowMs, lastMs: nowMs, expectedMs: nowMs };
+    sighting.lastMs = nowMs;
+    if (isExpected && nowMs - sighting.firstMs < EXPECTED_MS_MAX) sighting.expectedMs = nowMs + 1;
+    sightings.set(id, sighting);
+    return sighting;
+  }
+
+  function collect(
+    ledger: Ledger,
+    { subjects, problems, events, nowMs, wallMs }: Observation,
+  ): Map<string, Findings> {
+    const all = new Map<string, Findings>();
+    const findingsOf = (key: string, name: string, since: number): Findings => {
+      const findings = all.get(key) ?? { name, problems: [], due: [], events: [], since };
+      findings.since = Math.min(findings.since, since);
+      all.set(key, findings);
+      return findings;
+    };
+    for (const [key, { name, since }] of ledger.incidents) findingsOf(key, name, since);
+    for (const { alert, since } of events) {
+      const name = subjects.nameOf(alert.subject);
+      findingsOf(`${OUTAGE}/${name}`, name, since).events.push(alert);
+    }
+    const classified = problems.filter(needsAttention).flatMap((problem) => {
+      const found = subjects.classify(problem);
+      return found ? { problem, ...found } : [];
+    });
+    const unreachable = new Set(
+      classified.filter(({ problem }) => problem.kind === "unit-unreachable").map(({ name }) => name),
+    );
+    const down = new Set(classified.filter(({ topic }) => topic === OUTAGE).map(({ name }) => name));
+    for (const { problem, name, topic } of classified) {
+      const id = `${member}/${problem.kind}/${subjectOf(problem)}`;
+      const isConsequence =
+        topic !== OUTAGE &&
+        problem.severity !== "critical" &&
+        (down.has(name) || all.has(`${OUTAGE}/${name}`));
+      const { firstMs, expectedMs } = sight(id, isConsequence || subjects.isExpected(problem), nowMs);
+      const findings = findingsOf(`${topic}/${name}`, name, Math.round(wallMs - (nowMs - firstMs)));
+      const alert = alertOf(problem, id, wallMs);
+      findings.problems.push(alert);
+      if (nowMs - expectedMs >= delayOf(problem, unreachable.has(name))) findings.due.push(alert);
+    }
+    return all;
+  }
+
+  return (ledger, observation) => {
+    const { subjects, nowMs, wallMs, events } = observation;
+    const incidents: { key: string; incident: Incident | null }[] = [];
+    const notifications: Notification[] = [];
+    for (const [key, findings] of collect(ledger, observation)) {
+      if (incidents.length >= CHANGES_MAX && findings.events.length === 0) continue;
+      const [topic = ""] = key.split("/");
+      const before = ledger.incidents.get(key) ?? null;
+      const occasion = { key, wallMs, isOutage: topic === OUTAGE, units: subjects.unitsOf(findings.name) };
+      const isGood = findings.problems.length === 0 && subjects.isKnownGood(findings.name, topic);
+      const { incident, send = [] } = before
+        ? advance(before, findings, isGood, occasion)
+        : begin(findings, isGood, occasion);
+      notifications.push(...send);
+      if (JSON.stringify(incident) !== JSON.stringify(before)) incidents.push({ key, incident });
+    }
+    for (const [id, { lastMs }] of sightings) if (nowMs - lastMs >= RESOLVE_AFTER_MS) sightings.delete(id);
+    return { incidents, notifications, lastAlertId: events.at(-1)?.alert.id };
+  };
+}
+
+function delayOf({ kind }: Problem, isUnreachable: boolean): number {
+  if (isUnreachable) return UNREACHABLE_AFTER_MS;
+  return kind === "backup-failed" ? 0 : kind === "no-quorum" ? QUORUM_AFTER_MS : FIRE_AFTER_MS;
+}
+
+const alertOf = (problem: Problem, id: string, wallMs: number): Alert => ({
+  id: `${id}/${wallMs}`,
+  kind: problem.kind,
+  status: "firing",
+  severity: problem.severity,
+  subject: subjectOf(problem),
+  at: new Date(wallMs).toISOString(),
+  message: describeProblem(problem),
+});
+
+interface Outcome {
+  readonly incident: Incident | null;
+  readonly send?: readonly Notification[];
+}
+
+const isCritical = ({ severity }: Alert): boolean => severity === "critical";
+const idsOf = (alerts: readonly Alert[]): string[] => alerts.map(({ id }) => id);
+
+function begin(
+  { name, since, problems, due, events }: Findings,
+  isGood: boolean,
+  occasion: Occasion,
+): Outcome {
+  const [losses, failovers] = [events.filter(isLoss), events.filter((event) => !isLoss(event))];
+  const incident = {
+    name,
+    since,
+    firing: [],
+    events: latest(events),
+    held: idsOf(losses),
+    healthyAt: isGood ? occasion.wallMs : null,
+  };
+  if (failovers.length > 0) return { incident, send: announce(incident, failovers, occasion) };
+  // A loss without an outage, as in a move with --accept-data-loss, has no end to wait for.
+  if (losses.length > 0) return { incident: null, send: announce(incident, losses, occasion, true) };
+  const cause = due.find(isCritical) ?? problems.find(({ kind }) => kind === "machine-unavailable") ?? due[0];
+  if (!cause || due.length === 0) return { incident: null };
+  return {
+    incident: { ...incident, firing: [cause] },
+    send: announce(incident, [cause, ...problems], occasion),
+  };
+}
+
+/** Keeps the record of a long incident small. Losses are dropped last. */
+const latest = (events: readonly Alert[]): Alert[] =>
+  events.toSorted((a, b) => Number(isLoss(a)) - Number(isLoss(b))).slice(-DETAILS_MAX);
+
+function advance(before: Incident, findings: Findings, isGood: boolean, occasion: Occasion): Outcome {
+  const { wallMs } = occasion;
+  const events = latest([...before.events, ...findings.events]);
+  const held = events.filter((event) => before.held.includes(event.id) || findings.events.includes(event));
+  const hasRelapsed = findings.problems.length > 0 || !findings.events.every(isLoss);
+  const healthyAt = (hasRelapsed ? null : before.healthyAt) ?? (isGood ? wallMs : null);
+  const incident = { ...before, events, held: idsOf(held), healthyAt };
+  if (isGood && wallMs - (healthyAt ?? wallMs) >= RESOLVE_AFTER_MS)
+    return { incident: null, send: conclude(incident, occasion) };
+  const isOld = ({ at }: Alert): boolean => wallMs - Date.parse(at) >= HELD_MS_MAX;
+  if (!isGood && held.some(isOld))
+    return { incident: { ...incident, held: [] }, send: announce(incident, held.toReversed(), occasion) };
+  // Neither a warning nor a failover may hide that a service stays down.
+  const worse = findings.due.find(isCritical);
+  if (!worse || before.firing.some(isCritical) || !events.every(isOld)) return { incident };
+  return {
+    incident: { ...incident, firing: [...before.firing, worse] },
+    send: announce(incident, [worse, ...findings.problems], occasion),
+  };
+}

@@ -1,0 +1,141 @@
+// Assigns problems to incidents, and tells the side effects of planned work from failures.
+
+import { type ClusterView, isHealthy, isLaunched } from "../../api/contract/health.ts";
+import { callMachine, type Problem, type ProblemKind, subjectOf } from "../../api/contract/problem.ts";
+import type { UnitView } from "../../api/contract/unit.ts";
+import type { View } from "../../core/schedule/view.ts";
+import { projectOf } from "../../features/containers/options/compose.ts";
+
+/** What the leader knows about the projects, services and machines that can have incidents. */
+export interface Subjects {
+  /** The project of a unit, or else the service or template that stands for its group. */
+  nameOf(unit: string): string;
+  unitsOf(name: string): readonly UnitView[];
+  /** Problems with the same name and topic are one incident. Undefined: the problem needs no notification. */
+  classify(problem: Problem): { readonly name: string; readonly topic: string } | undefined;
+  /** Whether work that is under way explains the problem. */
+  isExpected(problem: Problem): boolean;
+  /** The absence of problems proves nothing while a unit starts, or before a new leader has reached its machine. */
+  isKnownGood(name: string, topic: string): boolean;
+}
+
+export const OUTAGE = "outage";
+
+const outageKinds: readonly ProblemKind[] = [
+  "primary-missing",
+  "writes-blocked",
+  "unit-unplaced",
+  "unit-unreachable",
+  "unit-failed",
+  "unit-unhealthy",
+  "unit-stopped",
+  "unit-restarting",
+  "unit-waiting",
+];
+const firstSnapshotKinds: readonly ProblemKind[] = ["data-unprotected", "backup-missing", "backup-late"];
+const redundancyKinds: readonly ProblemKind[] = [
+  ...firstSnapshotKinds,
+  "backup-failed",
+  "replication-degraded",
+  "volume-degraded",
+];
+/** Successful starts, moves and reboots pass through these states. */
+const transientKinds: readonly ProblemKind[] = [
+  ...redundancyKinds,
+  "primary-missing",
+  "writes-blocked",
+  "unit-unplaced",
+  "unit-stopped",
+  "unit-waiting",
+];
+
+const plannedEvents = ["submitted", "replaced", "desired", "moving", "promoted"];
+/** A backup that planned work has interrupted stays failed until its next run. */
+const AFTERMATH_MS = 120_000;
+
+export function subjectsOf(
+  { units, machines }: ClusterView,
+  { state, catalog }: View,
+  wallMs: number,
+): Subjects {
+  const views = new Map(units.map((unit) => [unit.name, unit]));
+  const nameOf = (unit: string): string => {
+    const owner = views.get(unit)?.partOf ?? views.get(unit)?.backupOf ?? unit;
+    const own = views.get(owner);
+    if (!own) return owner;
+    const group = catalog
+      .group(owner)
+      .toSorted()
+      .flatMap((name) => views.get(name) ?? []);
+    const services = group.filter(({ type, partOf }) => type === "service" && partOf === undefined);
+    const main =
+      services.find(({ name }) => state.newestData.has(name)) ??
+      services.find(({ runsOnce }) => !runsOnce) ??
+      services[0] ??
+      own;
+    return projectOf(own) ?? projectOf(main) ?? main.replicaOf ?? main.name;
+  };
+  // Built on demand, because a healthy cluster with thousands of units needs none of it.
+  const members = new Map<string, UnitView[]>();
+  const unitsOf = (name: string): readonly UnitView[] => {
+    for (const unit of members.size === 0 ? units : []) {
+      const key = nameOf(unit.name);
+      if (!members.get(key)?.push(unit)) members.set(key, [unit]);
+    }
+    return members.get(name) ?? [];
+  };
+  const recent = state.events.filter(({ at }) => wallMs - at < AFTERMATH_MS);
+  const changed = new Set(recent.filter(({ kind }) => plannedEvents.includes(kind)).map(({ unit }) => unit));
+  const isRebooting = machines.some((machine) => machine.isRebooting);
+  const hasRebooted = recent.some(({ kind }) => kind === "reboot-over");
+
+  return {
+    nameOf,
+    unitsOf,
+    classify: (problem) => {
+      const { kind, unit, member } = problem;
+      if (unit === undefined) {
+        const host = kind === "member-down" && machines.find((machine) => machine.member === member);
+        return host
+          ? { name: callMachine(host), topic: "machine-unavailable" }
+          : { name: subjectOf(problem), topic: kind };
+      }
+      const [name, view] = [nameOf(unit), views.get(unit)];
+      const isStopped = (): boolean => !unitsOf(name).some((one) => isLaunched(one) && one.type !== "timer");
+      if (redundancyKinds.includes(kind)) return isStopped() ? undefined : { name, topic: "redundancy" };
+      // A failed job is no outage, and a replica set reports its own outages.
+      if (!outageKinds.includes(kind) || (view && !view.isTemplate && !isLaunched(view)))
+        return { name, topic: kind };
+      return { name, topic: view?.replication && problem.severity !== "critical" ? "redundancy" : OUTAGE };
+    },
+    isExpected: ({ kind, unit = "" }) => {
+      const view = views.get(unit);
+      const isSlowStart = kind === "unit-unhealthy" && view?.health?.code === "slow-start";
+      if (!transientKinds.includes(kind) && !isSlowStart) return false;
+      const own = unitsOf(nameOf(unit));
+      const isSaving = own.some(({ backupOf, observed }) => backupOf && observed[0]?.active === "activating");
+      if (firstSnapshotKinds.includes(kind) && !view?.backup?.at && isSaving) return true;
+      if (isRebooting) return true;
+      if (own.some(({ downSince, replication }) => downSince && !replication)) return false;
+      return hasRebooted || own.some(({ name, move, trial }) => move || trial || changed.has(name));
+    },
+    isKnownGood: (name, topic) => {
+      const host = machines.find((machine) => callMachine(machine) === name);
+      if (topic !== OUTAGE)
+        return host
+          ? host.status === "ready"
+          : unitsOf(name).every(({ observed }) => observed[0]?.active !== "unknown");
+      const serving = unitsOf(name).filter((unit) => isLaunched(unit) && !unit.replication);
+      return serving.every((unit) => isHealthy(unit) && unit.downSince === undefined);
+    },
+  };
+}
+
+/** A member that does not lead can judge only quorum. */
+export const clusterAlone: Subjects = {
+  nameOf: (unit) => unit,
+  unitsOf: () => [],
+  classify: ({ kind }) => ({ name: "cluster", topic: kind }),
+  isExpected: () => false,
+  isKnownGood: () => true,
+};

@@ -1,0 +1,32 @@
+import { callMachine, type Problem, problem } from "../../../api/contract/problem.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
+import { quote } from "../../../core/machine/ssh/shell.ts";
+
+export type LostWritesView = NonNullable<UnitView["lostWrites"]>[number];
+
+/** The period is an upper bound: a machine that is only cut off serves until its lease ends. */
+export const describeLostWrites = ({ missingMs }: LostWritesView): string =>
+  missingMs === null
+    ? "lost an unknown amount of writes"
+    : `lost up to ${Math.ceil(missingMs / 1000)} s of writes`;
+
+/** The command that copies the set-aside data to the operator's computer. */
+export function readCommand(unit: string, { machine, path }: LostWritesView): string {
+  const name = unit.replace(/\.service$/, "");
+  const words = [`${callMachine(machine)}:${path}`, `${name}:/`, `./${name}-lost`];
+  return `flotillactl cp --from ${words.map(quote).join(" ")}`;
+}
+
+export const lostWritesProblems = ({ name: unit, lostWrites = [] }: UnitView): Problem[] =>
+  lostWrites.map((lost) =>
+    problem(
+      "writes-lost",
+      `${describeLostWrites(lost)} on ${lost.at.slice(0, 16).replace("T", " at ")} UTC`,
+      {
+        unit,
+        machine: lost.machine,
+        since: lost.at,
+        detail: `to read them, run ${readCommand(unit, lost)}`,
+      },
+    ),
+  );

@@ -1,0 +1,131 @@
+import { type ApplyContext, decision, done, refused } from "../../core/cluster/command.ts";
+import type { UnitOnMachine } from "../../core/cluster/events.ts";
+import type { StateHooks } from "../../core/cluster/hooks.ts";
+import type { Answer } from "../../core/cluster/state.ts";
+import { supports } from "../../core/format.ts";
+
+declare module "../../core/cluster/state.ts" {
+  interface ClusterState extends Ledger {
+    /** When each service lost its machine, in ms since the epoch. An entry lasts until the service is ready again. */
+    readonly downSince: Map<string, number>;
+  }
+}
+
+/** A problem or an event in the form that the webhook receives: see docs/reference/metrics.md. */
+export interface Alert {
+  readonly id: string;
+  readonly kind: string;
+  readonly status: "occurred" | "firing" | "resolved";
+  readonly severity: "critical" | "warning" | "info";
+  readonly subject: string;
+  readonly at: string;
+  readonly message: string;
+}
+
+/** One entry of a webhook request. It summarizes `details`. */
+export interface Notification extends Alert {
+  readonly incident: {
+    readonly id: string;
+    readonly name: string;
+    readonly since: string;
+    readonly isOver: boolean;
+  };
+  readonly downtimeMs?: number;
+  readonly details: readonly Alert[];
+}
+
+/** An incident whose beginning has been reported. Times are in ms since the epoch. */
+export interface Incident {
+  /** The project, unit or machine. */
+  readonly name: string;
+  readonly since: number;
+  /** The notifications that its end must resolve. */
+  readonly firing: readonly Alert[];
+  /** Its failovers and data losses. */
+  readonly events: readonly Alert[];
+  /** The IDs of the events that are held back for the final notification. */
+  readonly held: readonly string[];
+  /** Since when nothing has been wrong. */
+  readonly healthyAt: number | null;
+}
+
+/** What a leader needs to continue the notifications of its predecessor. */
+export interface Ledger {
+  readonly incidents: Map<string, Incident>;
+  /** The undelivered notifications, oldest first. */
+  outbox: readonly Notification[];
+  /** The ID of the last event that was added to an incident. */
+  lastAlertId: string | null;
+}
+
+export const emptyLedger = (): Ledger => ({ incidents: new Map(), outbox: [], lastAlertId: null });
+
+export interface LedgerUpdate {
+  /** Null ends an incident. */
+  readonly incidents?: readonly { readonly key: string; readonly incident: Incident | null }[];
+  readonly notifications?: readonly Notification[];
+  readonly lastAlertId?: string | undefined;
+  /** The IDs of notifications. */
+  readonly delivered?: readonly string[];
+}
+
+export const OUTBOX_MAX = 1_000;
+
+export function updateLedger(ledger: Ledger, update: LedgerUpdate): Answer {
+  const { incidents = [], notifications = [], delivered = [], lastAlertId = ledger.lastAlertId } = update;
+  for (const { key, incident } of incidents)
+    if (incident) ledger.incidents.set(key, incident);
+    else ledger.incidents.delete(key);
+  const waiting = ledger.outbox.filter(({ id }) => !delivered.includes(id));
+  ledger.outbox = [...waiting, ...notifications].slice(-OUTBOX_MAX);
+  ledger.lastAlertId = lastAlertId;
+  return done();
+}
+
+declare module "../../core/cluster/events.ts" {
+  interface EventFields extends IncidentEvents {}
+}
+
+interface IncidentEvents {
+  recovered: UnitOnMachine & { downMs: number };
+}
+
+/** Without a machine, the service has not recovered, but is no longer meant to run. */
+function endOutage(ctx: ApplyContext, { unit, machine }: { unit: string; machine: string | null }): Answer {
+  const since = ctx.state.downSince.get(unit);
+  if (since === undefined || (machine !== null && ctx.state.placements.get(unit)?.machine !== machine))
+    return refused("stale-decision", `the placement of ${unit} has changed`);
+  ctx.state.downSince.delete(unit);
+  ctx.changes.units.add(unit);
+  if (machine !== null) ctx.tell({ kind: "recovered", unit, machine, downMs: Math.max(0, ctx.at - since) });
+  return done();
+}
+
+const commands = {
+  "outage-ended": decision(endOutage, { format: 13 }),
+  "incidents-changed": decision(({ state }, update: LedgerUpdate) => updateLedger(state, update), {
+    format: 13,
+  }),
+};
+
+declare module "../../core/cluster/command.ts" {
+  interface Commands extends Readonly<typeof commands> {}
+}
+
+const initial: NonNullable<StateHooks["initial"]> = () => ({ ...emptyLedger(), downSince: new Map() });
+
+export const hooks: StateHooks = {
+  initial,
+  restored: initial,
+  commands,
+  wording: {
+    recovered: ({ unit, machine, downMs }) =>
+      `${unit} is ready on machine ${machine} after an outage of ${(downMs / 1000).toFixed(1)} s`,
+  },
+  released: ({ state }, { unit }) => {
+    const { cause, awayFrom = null } = state.stays.get(unit)?.at(-1)?.left ?? {};
+    if (!supports(state, "incidents") || !unit.endsWith(".service") || state.downSince.has(unit)) return;
+    if (cause === "outage" && awayFrom !== null) state.downSince.set(unit, awayFrom);
+  },
+  destroyed: ({ state }, unit) => void state.downSince.delete(unit),
+};

@@ -1,0 +1,45 @@
+import type { VNode } from "preact";
+import type { UnitView } from "../api/contract/unit.ts";
+import { projectOf } from "../features/containers/options/compose.ts";
+import {
+  describeLostWrites,
+  type LostWritesView,
+  readCommand,
+} from "../features/datasets/routes/lost-writes.ts";
+import type { ViewContext } from "./actions.ts";
+import { h, machineLink, time, unitLink } from "./pieces.ts";
+
+interface Loss extends LostWritesView {
+  readonly unit: UnitView;
+}
+
+export const lossesIn = (units: ReadonlyMap<string, UnitView>): readonly Loss[] =>
+  [...units.values()].flatMap((unit) => unit.lostWrites?.map((lost) => ({ ...lost, unit })) ?? []);
+
+export function lossCard({ live, nowMs }: ViewContext, loss: Loss): VNode {
+  const { unit, machine, at } = loss;
+  const isReachable = live.cluster.machines.get(machine.id)?.status === "ready";
+  return h(
+    "section",
+    { class: "outage loss", key: `loss ${unit.name} ${at}` },
+    h(
+      "div",
+      { class: "head" },
+      h("h2", {}, unitLink(unit.name, projectOf(unit)), ` ${describeLostWrites(loss)}`),
+      time(Date.parse(at), nowMs),
+    ),
+    h(
+      "p",
+      {},
+      "They are set aside on ",
+      machineLink(machine),
+      `. To read them${isReachable ? "" : " when it is back"}:`,
+    ),
+    h("pre", {}, readCommand(unit.name, loss)),
+    h(
+      "p",
+      { class: "soft" },
+      "This notice stays until you remove that directory with flotillactl data delete.",
+    ),
+  );
+}
