@@ -193,6 +193,7 @@ async function judgeWrites(site: Site, missing: readonly Ack[], consent: Consent
   });
   if (problem) site.report("lost_acks", problem, missing.length);
   else site.operator.note(`# ${missing.length} writes were lost with consent, and an event reports it`);
+  if (!problem && consent.kind === "failover") site.alerts.expectLoss(Date.parse(since));
 }
 
 /** `trouble` returns the problem that clients observe, if any. */
@@ -208,9 +209,10 @@ async function judgeStatus(site: Site, trouble: () => string | undefined) {
       if ((await operator.ask("cluster", "status")).stdout !== "") return failure;
       return void report("false_reports", `cluster status ${failure}`);
     }
-    const { units, machines, members, problems }: ClusterStatus = JSON.parse(stdout);
+    const { units, machines, members, problems, findings }: ClusterStatus = JSON.parse(stdout);
     const isGreen =
-      problems.length === 0 && [units, machines, members].every(({ good, all }) => good === all);
+      findings.every(({ kind }) => kind === "writes-lost") &&
+      [units, machines, members].every(({ good, all }) => good === all);
     const observed = trouble();
     if (observed) return isGreen ? `reports no problem, but ${observed}` : undefined;
     // An interrupted command may have begun a move that stops the database only now.

@@ -29,6 +29,8 @@ export function createOperator(home: string, installed: string, note: (line: str
   const options = { cwd: home, env: { PATH, CONTAINERS_STORAGE_CONF, HOME: home, NO_COLOR: "1" } };
   let program = `${installed}/bin/flotillactl`;
 
+  let failures = 0;
+
   const run = (args: readonly string[], interruptMs?: number) =>
     new Promise<CommandResult>((resolve, reject) => {
       const limits = { timeout: COMMAND_TIMEOUT_MS, killSignal: "SIGKILL" } as const;
@@ -44,6 +46,7 @@ export function createOperator(home: string, installed: string, note: (line: str
     const prefix = interruptMs === undefined ? "" : `timeout --signal INT ${interruptMs / 1000} `;
     note(`${prefix}flotillactl ${commandLine(args)}`);
     const result = await run(args, interruptMs);
+    if (result.code !== 0) failures++;
     if (result.code !== 0)
       for (const line of `${result.stderr}exit status ${result.code}`.split("\n").slice(-ERROR_LINES))
         note(`#   ${line}`);
@@ -53,6 +56,8 @@ export function createOperator(home: string, installed: string, note: (line: str
   return {
     home,
     note,
+    /** How many commands of the transcript have failed. */
+    failures: () => failures,
     /** A command of the judge, which the transcript omits. */
     ask: (...args: string[]) => run(args),
     /** A command whose output is judged. */

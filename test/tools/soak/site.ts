@@ -6,6 +6,7 @@ import { installPackages } from "../rig/install.ts";
 import { hostPodman, openPodmanRig, useOwnPodmanStorage } from "../rig/podman.ts";
 import { type Machine, openRig, type Rig, type RigOptions } from "../rig/rig.ts";
 import { umlPackage, umlPackages } from "../rig/uml.ts";
+import { type Alerts, receiveAlerts } from "./alerts.ts";
 import { startWriting } from "./clients.ts";
 import { engines } from "./engines.ts";
 import { createOperator, type Operator } from "./operator.ts";
@@ -20,6 +21,7 @@ export interface Site {
   readonly release: Release;
   readonly setup: Setup;
   readonly operator: Operator;
+  readonly alerts: Alerts;
   /** The machines that have the database's storage. */
   readonly hosts: readonly Machine[];
   /** The database's executable. */
@@ -127,7 +129,8 @@ export async function openSite(setup: Setup, options: SiteOptions): Promise<Site
   if (setup.isCompose) useOwnPodmanStorage(rig);
   const operator = createOperator(`${rig.directory}/operator`, options.installed, note);
   const ttlS = hasOwnKernels ? Math.max(options.ttlS ?? 0, OWN_KERNEL_TTL_S) : options.ttlS;
-  operator.write("cluster.toml", ...clusterFile(rig, setup, ttlS));
+  const alerts = await receiveAlerts(rig.hostAddress, note);
+  operator.write("cluster.toml", ...clusterFile(rig, setup, ttlS), "[webhook]", `url = "${alerts.url}"`);
   const directory = setup.engine === "postgresql" ? await postgresqlPrograms(hosts[0]!) : "/usr/bin";
   const program = `${directory}/${setup.isCompose ? "podman" : engines[setup.engine].process}`;
   const version =
@@ -138,6 +141,7 @@ export async function openSite(setup: Setup, options: SiteOptions): Promise<Site
     release: releases[0]!,
     setup,
     operator,
+    alerts,
     hosts,
     program,
     database: startWriting(rig, hosts, setup),
@@ -152,7 +156,8 @@ export async function openSite(setup: Setup, options: SiteOptions): Promise<Site
   };
 }
 
-export async function closeSite({ rig, database, traffic }: Site) {
+export async function closeSite({ rig, database, traffic, alerts }: Site) {
+  alerts.close();
   traffic?.stop();
   await database.stop();
   detachLeftDevices(volumeImage(rig));

@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { problem } from "../../../src/api/contract/problem.ts";
+import { plannedSteps, receiveAlerts } from "./alerts.ts";
 import { administration, planWalk, steps } from "./plan.ts";
 import { contentReports, countOverlaps, judgeLoss, judgeRequests, lastLine } from "./rules.ts";
 import { isReplicated, MAX_LOSS_S, setups } from "./setup.ts";
@@ -78,6 +79,33 @@ test("about half of the steps on a replica set are the administrator's", () => {
   const turns = plans.filter(({ setup }) => isReplicated(setup)).flatMap(({ turns }) => turns);
   const share = turns.filter(({ step }) => administration.includes(step)).length / turns.length;
   assert.ok(share > 0.45 && share < 0.6, `the share is ${share}`);
+});
+
+test("an alert is false unless a fault explains it, and lost writes require one", async () => {
+  assert.equal(
+    plannedSteps.filter((name) => !steps.some((step) => step.name === name)),
+    [],
+  );
+  const alerts = await receiveAlerts("127.0.0.1", () => {});
+  const post = (kind, ms) =>
+    fetch(alerts.url, {
+      method: "POST",
+      body: JSON.stringify({ notifications: [{ id: ms, kind, at: new Date(ms), message: ms }] }),
+    });
+  try {
+    alerts.excuse(100_000, 200_000);
+    alerts.expectLoss(100_000);
+    for (const ms of [50_000, 150_000, 400_000]) await post("backup-failed", ms);
+    assert.equal(
+      alerts.falseAlerts().map((line) => line.split(": ")[1]),
+      ["50000", "400000"],
+    );
+    assert.match(alerts.missing(), "no data-loss");
+    await post("data-loss", 210_000);
+    assert.is(alerts.missing(), undefined);
+  } finally {
+    alerts.close();
+  }
 });
 
 test.run();

@@ -1,10 +1,12 @@
 import { loadavg } from "node:os";
 import { createChoice } from "../chaos/fault.ts";
 import { createRandom } from "../sim/clock.ts";
+import { isPlanned } from "./alerts.ts";
 import { deploy } from "./deploy.ts";
 import { awaitBackup, judge, Stuck } from "./judge.ts";
 import { type Load, startLoad } from "./load.ts";
 import type { Log } from "./log.ts";
+import { persisting } from "./persisting.ts";
 import type { Plan } from "./plan.ts";
 import type { Violation } from "./rules.ts";
 import { DB, isReplicated } from "./setup.ts";
@@ -47,6 +49,9 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
     print(`FAIL ${rule}: ${message}\n     repeat: ${options.replay(Math.max(number, 1))}`);
   };
   const site = await openSite(setup, { ...options, note, report });
+  const reportFalseAlerts = () => {
+    for (const problem of site.alerts.falseAlerts()) report("false_reports", problem);
+  };
   let load: Load | undefined;
   try {
     await deploy(site);
@@ -63,12 +68,19 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
       const [began, next] = [Date.now(), plays[index + 1]];
       tally.steps++;
       note(`# step ${++number}: ${step.name} (host load ${loadavg()[0]!.toFixed(1)})`);
+      const [failures, hadDefect] = [site.operator.failures(), site.defect !== undefined];
       await next?.step.prepare?.(next.turn);
       await step.run(turn);
       await judge(site, step.expectation?.(setup));
+      if (!isPlanned(step.name) || hadDefect || site.operator.failures() > failures)
+        site.alerts.excuse(began, Date.now());
+      reportFalseAlerts();
       const seconds = Math.round((Date.now() - began) / 1000);
       print(`step ${number}: ${step.name}, ${seconds} s, database on ${site.database.primary().name}`);
     }
+    const silence = await persisting(3 * site.patienceS, async () => site.alerts.missing());
+    if (silence) report("false_reports", silence);
+    reportFalseAlerts();
     await load?.check();
     if (setup.engine === "sqlite" && site.checkedSnapshots === 0)
       throw new Error("the judge has found no snapshot to check");

@@ -1,0 +1,82 @@
+// Receives the cluster's webhook, and judges its notifications.
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { json } from "node:stream/consumers";
+import type { Notification } from "../../../src/features/incidents/state.ts";
+
+/** The steps that break nothing. If their commands succeed, there is nothing to report. */
+export const plannedSteps = [
+  ...[
+    "apply",
+    "replace",
+    "restart",
+    "rolling-restart",
+    "new-secret",
+    "new-artifact",
+    "scale",
+    "prune",
+    "export",
+  ],
+  ...["rollback", "rollback-web", "rollback-with-data", "stop", "unload", "destroy", "restore"],
+  ...["move", "drain", "rebalance", "reboot", "upgrade"],
+];
+export const isPlanned = (step: string) => plannedSteps.includes(step);
+
+/** The problems that a fault leaves behind are reported after their own delays. */
+const AFTERMATH_MS = 60_000;
+/** These describe the host that the rig shares with other work, and may be true at any time. */
+const HOST_KINDS = ["member-disk-slow", "member-disk-low"];
+
+export type Alerts = Awaited<ReturnType<typeof receiveAlerts>>;
+
+export async function receiveAlerts(address: string, note: (line: string) => void) {
+  /** By ID, because a delivery may be repeated. */
+  const received = new Map<string, Notification>();
+  const faults: { fromMs: number; untilMs: number }[] = [];
+  let lossSinceMs: number | undefined;
+  const server = createServer((request, response) =>
+    json(request).then(
+      (body) => {
+        note(`# webhook: ${JSON.stringify(body)}`);
+        for (const one of (body as { notifications: Notification[] }).notifications)
+          received.set(one.id, one);
+        response.writeHead(204).end();
+      },
+      (error) => note(`# webhook: incomplete request (${error})`),
+    ),
+  ).unref();
+  await once(server.listen(0, address), "listening");
+
+  // The packages of earlier releases send no `incident`.
+  const isExcused = ({ kind, status, at, incident }: Notification) => {
+    const ms = Date.parse(incident?.since ?? at);
+    return (
+      status === "resolved" ||
+      HOST_KINDS.includes(kind) ||
+      faults.some(({ fromMs, untilMs }) => Date.parse(at) >= fromMs && ms <= untilMs + AFTERMATH_MS)
+    );
+  };
+  return {
+    url: `http://${address}:${(server.address() as AddressInfo).port}/`,
+    close: () => void server.close().closeAllConnections(),
+    /** Something was really wrong during this time. */
+    excuse: (fromMs: number, untilMs: number) => void faults.push({ fromMs, untilMs }),
+    /** A failover after this time has lost writes. */
+    expectLoss: (sinceMs: number) => {
+      lossSinceMs = sinceMs;
+    },
+    falseAlerts: () =>
+      [...received.values()]
+        .filter((one) => !isExcused(one))
+        .map(({ kind, message }) => `the webhook received ${kind} without a fault: ${message}`),
+    missing: () => {
+      const isReported = [...received.values()].some(
+        ({ kind, at }) => kind === "data-loss" && Date.parse(at) >= (lossSinceMs ?? 0),
+      );
+      return lossSinceMs === undefined || isReported
+        ? undefined
+        : "a failover lost writes, but the webhook received no data-loss";
+    },
+  };
+}
