@@ -155,6 +155,10 @@ export const machineView = machineRef.extend({
     .boolean()
     .optional()
     .describe("true if the machine's update agent has held the reboot slot for 30 minutes"),
+  frozenDirectories: z
+    .array(z.string())
+    .optional()
+    .describe("the directories whose file system has been frozen for 20 s or more"),
   pool: poolView.optional().describe("the machine's pool, if it has one and the leader has inspected it"),
   capacity: z
     .strictObject({ memoryBytes: z.number(), cpus: z.number() })

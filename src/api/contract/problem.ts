@@ -19,6 +19,7 @@ export const problemKinds = {
   "machine-changing": "info",
   "lease-tight": "info",
   "login-failing": "critical",
+  "disk-frozen": "critical",
   "pool-unavailable": "critical",
   "pool-full": "critical",
   "pool-low": "warning",

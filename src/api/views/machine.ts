@@ -79,6 +79,7 @@ export function viewMachine(
     ...(late && {
       lateRenewal: { afterMs: late.afterMs, ttlMs: late.ttlMs, suggestedTtlMs: suggestTtlMs(late) },
     }),
+    ...(controller?.frozenDirectories?.length && { frozenDirectories: controller.frozenDirectories }),
     ...(controller?.pool && { pool: controller.pool }),
     ...(view.state.rebootTurn?.machine === id && isLockOverdue(situation()) && { isRebootOverdue: true }),
   };

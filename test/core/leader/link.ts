@@ -220,6 +220,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     tryPort: async () => undefined,
     maintainFirewall: async () => undefined,
     readPlatform: async () => "linux/amd64",
+    findFrozenDirectories: async () => [],
     inspectPool: async () => undefined,
     mountUsers: async () => [...users],
     askResolver: async () => parseResolver(""),

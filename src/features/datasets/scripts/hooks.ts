@@ -6,6 +6,7 @@ import { withReplicationKey } from "../decisions/replication.ts";
 import { archivedBy, isDerived } from "../options/data.ts";
 import { pinsOf } from "../state/pins.ts";
 import { dataSteps, markData, noteLastPlacement, noteMissedRuns, restoreProblemPath } from "./data-marks.ts";
+import { findFrozenDirectories, watchDisks } from "./frozen-disks.ts";
 import { measureData } from "./measure.ts";
 import { checkReplica, flushReplica } from "./replica-check.ts";
 import {
@@ -32,6 +33,7 @@ const operations = (bind: BindOperation, { checks, keyEdits }: SharedLimits) => 
     checkReplica: bind(checkReplica, 1),
     flushReplica: bind(flushReplica, 1),
     setReplicaAside: bind(setReplicaAside, deletions),
+    findFrozenDirectories: bind(findFrozenDirectories),
     inspectPool: bind(inspectPool),
     authorizeReplication: bind(authorizeReplication, keyEdits),
   };
@@ -75,6 +77,7 @@ export const hooks: ScriptHooks = {
     catalog.get(unit)?.flotilla.restores === undefined ? undefined : { path: restoreProblemPath(unit) },
   onReady: ({ context, link, observedUnits }, controller) => {
     void noteMissedRuns(context, link, observedUnits);
+    watchDisks(context, link, controller);
     watchPool(context, link, controller);
   },
 };

@@ -128,6 +128,7 @@ export async function connectSimulated(
       measureData: async () => "",
       listData: async () => [],
       locateData: async (directory) => directory,
+      findFrozenDirectories: async () => [],
       inspectPool: async () => undefined,
       mountUsers: async () => [],
       askResolver: async () => parseResolver(""),
