@@ -14,6 +14,7 @@ import type { ListedMachine } from "./cluster-file.ts";
 import { dryRunCluster } from "./dry-run.ts";
 import { awaitReady, enrolMachines } from "./enrolment.ts";
 import { refuseRemoved, retireMembers } from "./former-members.ts";
+import { prepareGuestAgents } from "./guest-agent.ts";
 import { type Login, withLogins } from "./login.ts";
 import { memberFiles } from "./member-files.ts";
 import { assembleMembers } from "./membership.ts";
@@ -135,6 +136,7 @@ async function bringUp(
     );
     await preparePools(run, own);
     await prepareSyncVolumes(run, own);
+    await prepareGuestAgents(run, own);
     if (run.isDry) {
       for (const step of steps) run.report.changed(step.on, step.what);
       return await dryRunCluster(run, { members, quorum, credentials, steps, files }, own);

@@ -1,0 +1,10 @@
+#!/bin/sh
+# Written by flotillactl bootstrap. qemu-guest-agent calls it with "freeze" or "thaw" around a hypervisor's backup.
+# Before version 10.0, the agent can freeze a disk before a file system that is stored in a file on it. That file system then cannot
+# be flushed, and the machine hangs. The agent skips a file system that is frozen already, and thaws it with the others.
+PATH=$PATH:/usr/sbin:/sbin
+[ "$1" = freeze ] || exit 0
+findmnt -rn -o TARGET | grep -xE '@POOL_DIRECTORY@|/var/lib/flotilla-sync/[^/]+' | while read -r target; do
+  # After a failure of its hook, the agent would thaw nothing. It tries this file system again, and reports the error itself.
+  fsfreeze --freeze "$(env printf %b "$target")" || continue
+done
