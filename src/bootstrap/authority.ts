@@ -1,12 +1,20 @@
 // Must come before the library, which checks for it when it is loaded.
-import "./no-reflection.ts";
-import { KeyObject, randomBytes, webcrypto } from "node:crypto";
+import "../util/no-reflection.ts";
+import { webcrypto } from "node:crypto";
 import { isIP } from "node:net";
 import * as x509 from "@peculiar/x509";
 import { type Client, createClient } from "../api/client/client.ts";
 import type { Endpoint } from "../api/client/endpoint.ts";
 import type { ClientOptions } from "../api/client/sender.ts";
 import type { Credentials } from "../core/raft/peer.ts";
+import {
+  algorithm,
+  createAuthority,
+  type Issued,
+  serialNumber,
+  validity,
+  writeKey,
+} from "../util/certificates.ts";
 import { FlotillaError } from "../util/error.ts";
 import { type ClusterFile, type ListedMachine, operatorAddress } from "./cluster-file.ts";
 import type { Rotation, Run } from "./run.ts";
@@ -14,11 +22,7 @@ import type { StateDirectory } from "./state-dir.ts";
 
 // The cluster's CA, its rotation, and the certificates of the members and the operator.
 
-/** A certificate and its private key, as PEM. */
-export interface Issued {
-  readonly cert: string;
-  readonly key: string;
-}
+export type { Issued };
 
 /** The holder of a certificate. */
 export interface Subject {
@@ -30,35 +34,15 @@ export interface Subject {
   readonly publicAddress?: string | undefined;
 }
 
-const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
-const dayMs = 86_400_000;
-const authorityDays = 20 * 365;
 const certificateDays = 10 * 365;
 /** A certificate is renewed once less than a third of its life is left. */
 const renewedBelow = 1 / 3;
-
-x509.cryptoProvider.set(globalThis.crypto);
 
 /** The cluster's CA: `old` while it is valid for long enough, then a new certificate for the same key; without `old`, a new CA. */
 export async function ensureAuthority(cluster: string, old: Issued | undefined, now: Date): Promise<Issued> {
   if (old && !isNearExpiry(new x509.X509Certificate(old.cert), now)) return old;
   // Certificates that it signed stay valid, because the key is the same. So the members can get the new one in turn.
-  const keys = old
-    ? await readKeys(old)
-    : await webcrypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
-  const certificate = await x509.X509CertificateGenerator.createSelfSigned({
-    name: [{ CN: [`Flotilla ${cluster}`] }],
-    serialNumber: serialNumber(),
-    keys,
-    signingAlgorithm: algorithm,
-    ...validity(now, authorityDays),
-    extensions: [
-      new x509.BasicConstraintsExtension(true, 0, true),
-      new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign, true),
-      await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
-    ],
-  });
-  return { cert: certificate.toString("pem"), key: writeKey(keys.privateKey) };
+  return createAuthority(`Flotilla ${cluster}`, 0, now, old && (await readKeys(old)));
 }
 
 /** A certificate signed by `authority`: `old` if it still matches and valid for long enough, else a new one. */
@@ -116,19 +100,6 @@ async function isUsable(cert: string, authority: Issued, subject: Subject, now: 
 function isNearExpiry({ notBefore, notAfter }: { notBefore: Date; notAfter: Date }, now: Date): boolean {
   return notAfter.getTime() - now.getTime() < (notAfter.getTime() - notBefore.getTime()) * renewedBelow;
 }
-
-/** The validity begins a day ago, because a machine's clock may be behind ours. */
-const validity = (now: Date, days: number) => ({
-  notBefore: new Date(now.getTime() - dayMs),
-  notAfter: new Date(now.getTime() + days * dayMs),
-});
-
-/** A positive number, as X.509 requires. */
-const serialNumber = (): string => `01${randomBytes(15).toString("hex")}`;
-
-/** Writes a key in the same form in which an encrypted key is read back, because members restart when the text of their key changes. */
-const writeKey = (key: webcrypto.CryptoKey): string =>
-  KeyObject.from(key).export({ type: "pkcs8", format: "pem" }).toString();
 
 async function readKeys({ cert, key }: Issued): Promise<webcrypto.CryptoKeyPair> {
   const [der] = x509.PemConverter.decode(key);

@@ -60,6 +60,8 @@ export const introducedIn = {
   incidents: 13,
   "lost-writes": 13,
   repairs: 13,
+  "proxy-authority": 13,
+  "unfinished-rollbacks": 13,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

@@ -1,6 +1,8 @@
+import { supports } from "../../core/format.ts";
 import { servingStatusOn } from "../../core/leader/decisions/status.ts";
 import type { ControllerHooks, WatchSubject } from "../../core/leader/hooks.ts";
 import type { Leader } from "../../core/leader/leader.ts";
+import { resultOf } from "../../core/leader/propose.ts";
 import { createQueue, type Part } from "../../core/leader/queue.ts";
 import type { MachineLink } from "../../core/machine/link.ts";
 import { wantedOn } from "../../core/reconcile/wanted.ts";
@@ -14,7 +16,7 @@ import {
   type UpstreamFacts,
   type UpstreamFile,
 } from "./decisions.ts";
-import { isProxy, isUpstreamOf } from "./options.ts";
+import { isProxy, isUpstreamOf, usesAuthority } from "./options.ts";
 
 declare module "../../core/leader/leader.ts" {
   interface Leader {
@@ -66,6 +68,24 @@ const keysOf = ({ view, controllers }: Leader, proxies: Iterable<string>): strin
     return machines.map((machine) => `${unit} ${machine}`);
   });
 
+const hasUpstream = ({ view }: Leader, proxy: string, unit: string): boolean =>
+  view.catalog.get(proxy)?.flotilla.upstreams.some((one) => isUpstreamOf(one, unit)) === true;
+
+/** The internal CA that all proxies share. It is created on first use. */
+async function ensureAuthority({ view: { state }, clock, propose }: Leader): Promise<string | undefined> {
+  if (state.proxyAuthority === null) {
+    const { createAuthority } = await import("../../util/certificates.ts");
+    // Each proxy signs with an intermediate CA of its own.
+    const { cert, key } = await createAuthority(
+      `Flotilla proxies ${state.cluster}`,
+      1,
+      new Date(clock.wall()),
+    );
+    resultOf(await propose({ kind: "proxy-authority", pem: `${cert}\n${key}` }));
+  }
+  return state.proxyAuthority ?? undefined;
+}
+
 function createUpstreams(leader: Leader): Upstreams {
   const { view, controllers, clock, startOrder, watchers } = leader;
   const facts = factsOf(leader);
@@ -73,7 +93,10 @@ function createUpstreams(leader: Leader): Upstreams {
   const proxies = new Set<string>();
   const routed = new Set<string>();
   /** The file that each proxy was last given; `link` is undefined unless the proxy has accepted it. */
-  const written = new Map<string, UpstreamFile & { readonly link?: MachineLink }>();
+  const written = new Map<
+    string,
+    UpstreamFile & { readonly link?: MachineLink; readonly hasAuthority?: boolean }
+  >();
   const draining = new Map<string, Drain>();
   const drainingAt = (key: string): readonly string[] => unitsIn(draining.get(key), clock.now());
   const outdated = new Set<string>();
@@ -85,10 +108,7 @@ function createUpstreams(leader: Leader): Upstreams {
   };
 
   const isServed = (unit: string): boolean =>
-    routed.has(unit) ||
-    [...proxies].some((proxy) =>
-      view.catalog.get(proxy)?.flotilla.upstreams.some((one) => isUpstreamOf(one, unit)),
-    );
+    routed.has(unit) || [...proxies].some((proxy) => hasUpstream(leader, proxy, unit));
   const keys = (): string[] => keysOf(leader, proxies);
   /** The update that a proxy lacks on a machine. */
   const updateOf = (key: string) => {
@@ -98,7 +118,9 @@ function createUpstreams(leader: Leader): Upstreams {
     if (!link || !proxy || !isProxy(proxy) || wantedOn(view, machine, unit).kind === "absent")
       return undefined;
     const file = describeUpstreams(facts, proxy.flotilla, routed, last?.listed ?? new Set());
-    return last?.link === link && last.text === file.text ? undefined : { unit, link, file };
+    const hasAuthority = usesAuthority(proxy) && supports(view.state, "proxy-authority");
+    const isCurrent = last?.link === link && last.text === file.text && last.hasAuthority === hasAuthority;
+    return isCurrent ? undefined : { unit, link, file, hasAuthority };
   };
   const queue = createQueue<NonNullable<ReturnType<typeof updateOf>>>(leader, {
     decide: (key) => {
@@ -109,17 +131,18 @@ function createUpstreams(leader: Leader): Upstreams {
       const againMs = (draining.get(key)?.untilMs ?? 0) - clock.now();
       return againMs > 0 ? { againMs } : {};
     },
-    perform: async (key, { unit, link, file }) => {
+    perform: async (key, { unit, link, file, hasAuthority }) => {
+      const authority = hasAuthority ? await ensureAuthority(leader) : undefined;
       const units = [...drainingAt(key), ...droppedUnits(written.get(key), file)];
       written.set(key, file);
       draining.set(key, { units, untilMs: Number.POSITIVE_INFINITY });
-      await link.setUpstreams(unit, file.text).catch((error: unknown) => {
+      await link.setUpstreams(unit, file.text, authority).catch((error: unknown) => {
         setOutdated(key, error instanceof FlotillaError && error.code === "reload-failed");
         draining.delete(key);
         throw error;
       });
       setOutdated(key, false);
-      written.set(key, { ...file, link });
+      written.set(key, { ...file, link, hasAuthority });
       draining.set(key, { units, untilMs: units.length > 0 ? clock.now() + DRAIN_MS : 0 });
     },
     onProblem: onProgress,

@@ -180,6 +180,9 @@ export const isUpstreamOf = ({ unit }: Pick<Upstream, "unit">, name: string): bo
 export const isProxy = (unit: Unit | undefined): boolean =>
   unit !== undefined && (unit.flotilla.upstreams.length > 0 || unit.flotilla.proxy !== undefined);
 
+/** Whether a proxy reads the file with the shared CA. An option for this would be refused until all members are upgraded. */
+export const usesAuthority = ({ text }: Unit): boolean => text.includes("%t/flotilla-files/%n.authority");
+
 export const portFor = (
   { portName }: Pick<Upstream, "portName">,
   ports: readonly NamedPort[],

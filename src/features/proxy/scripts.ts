@@ -5,13 +5,19 @@ import type { Connection } from "../../core/machine/ssh/ssh.ts";
 import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
 import { shellScript } from "../../util/shell-script.ts";
 
-/** Writes a proxy's environment file, and reloads the proxy if it runs with another. Rejects with "reload-failed". */
-async function setUpstreams(connection: Connection, unit: string, text: string): Promise<void> {
+/** Writes a proxy's environment file, and reloads the proxy if it runs with another. `authority` is the shared CA. Rejects with "reload-failed". */
+async function setUpstreams(
+  connection: Connection,
+  unit: string,
+  text: string,
+  authority?: string,
+): Promise<void> {
   await runScript(connection, {
     shell: "sh",
     text: shellScript("features/proxy/scripts/upstreams.sh"),
     name: "flotilla-upstreams",
     args: [unit, `${filesDirectory}/${unit}.upstreams`, text],
+    stdin: authority ?? "",
     failure: {
       code: "reload-failed",
       message: (stderr) => `could not update the upstreams: ${stderr.split("\n")[0]}`,

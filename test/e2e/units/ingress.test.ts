@@ -2,6 +2,7 @@ import { once } from "node:events";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
+import { connect } from "node:tls";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { waitUntil } from "../../tools/rig/process.ts";
@@ -135,6 +136,17 @@ test("the proxies keep serving without quorum, and skip an instance that stops",
   }
   await scene.untilWhole();
   await expect("start", "web@1.service");
+});
+
+test("proxies with the internal issuer share one CA", async () => {
+  writeProxy('routes = ["web.test=web@.service"], issuer = "internal"');
+  await expect("apply", directory);
+  const ca = await rig.machines[0].exec("cat", "/var/lib/ingress-data/caddy/pki/authorities/local/root.crt");
+  for (const host of addresses)
+    await waitUntil(LIMIT_MS, `the proxy on ${host} is trusted`, () => {
+      const socket = connect({ host, port: 443, servername: "web.test", ca });
+      return succeeds(once(socket, "secureConnect")).finally(() => socket.destroy());
+    });
 });
 
 test("proxies with shared storage obtain one certificate", async () => {

@@ -1,3 +1,4 @@
+import { createPrivateKey, X509Certificate } from "node:crypto";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { findProblems } from "../../../src/api/contract/health.ts";
@@ -281,6 +282,22 @@ test("the expiry of a certificate is reported, and blocks neither other changes 
   await leader.rollouts.cancel("ingress.service", "cancel");
   await pass(30_000);
   assert.is(replica.state.units.get("ingress.service").files[0].text, brief);
+});
+
+test("all proxies with the internal issuer get the same CA, and others get none", async () => {
+  const { machines, start, pass, replica } = await leading("m1", "m2", "m3");
+  const received = new Map();
+  for (const [id, { link }] of Object.entries(machines))
+    link.setUpstreams = async (_unit, _text, authority) => void (authority && received.set(id, authority));
+  await start({ "ingress.service": proxy().text });
+  assert.is(received.size, 0);
+  await start({ "ingress.service": proxy({ issuer: "internal" }).text });
+  // Keys are generated in real time.
+  for (let tries = 0; received.size < 3 && tries < 600; tries++)
+    await Promise.all([pass(10), new Promise((resolve) => setTimeout(resolve, 100))]);
+  const pem = replica.state.proxyAuthority;
+  assert.equal([...received.values()], [pem, pem, pem]);
+  assert.ok(new X509Certificate(pem).checkPrivateKey(createPrivateKey(pem)));
 });
 
 test.run();

@@ -1,4 +1,4 @@
-import "../../../src/bootstrap/no-reflection.ts";
+import "../../../src/util/no-reflection.ts";
 import { KeyObject, webcrypto } from "node:crypto";
 import { isIP } from "node:net";
 import * as x509 from "@peculiar/x509";
