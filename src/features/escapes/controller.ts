@@ -1,8 +1,13 @@
 import type { ControllerHooks } from "../../core/leader/hooks.ts";
 import type { Leader } from "../../core/leader/leader.ts";
+import type { MovingUnits } from "../../core/leader/planned-moves.ts";
 import { createQueue, type Part } from "../../core/leader/queue.ts";
 import { hasClaims } from "../../core/lease/claims.ts";
-import type { Escape } from "./state.ts";
+import { heldBy } from "../../core/schedule/move.ts";
+import { sleep } from "../../util/clock.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { isForeign } from "./decisions.ts";
+import { describeEscapes, type Escape } from "./state.ts";
 
 declare module "../../core/leader/leader.ts" {
   interface Leader {
@@ -68,6 +73,33 @@ function watchEscapes(leader: Leader): EscapeWatch {
   };
 }
 
+/** A unit is not released while such a process runs, so it would stay down. @throws FlotillaError `move-refused` */
+async function refuseForeignProcesses(
+  { view, clock, controllers }: Leader,
+  moving: MovingUnits,
+): Promise<void> {
+  for (const { machine, units: held } of heldBy(view, moving.units)) {
+    const { link, units } = controllers.get(machine) ?? {};
+    const claiming = held.map(({ unit }) => unit).filter((unit) => hasClaims(units?.of(unit).dropIn));
+    if (!link || claiming.length === 0) continue;
+    const first = (await link.findEscapes(claiming)).filter((one) => isForeign(view.catalog, one));
+    if (first.length === 0) continue;
+    await sleep(clock, RECHECK_MS);
+    const lasting = (await link.findEscapes(claiming)).filter(({ pid }) =>
+      first.some((one) => one.pid === pid),
+    );
+    if (lasting[0])
+      throw new FlotillaError(
+        "move-refused",
+        `cannot move ${lasting[0].unit}; nothing was stopped: ${describeEscapes(lasting)}`,
+        {
+          hint: `end that process on ${view.state.machines.get(machine)?.address ?? machine}, and repeat the command`,
+        },
+      );
+  }
+}
+
 export const hooks: ControllerHooks = {
+  prepareMove: (leader, moving) => refuseForeignProcesses(leader, moving).then(() => ({})),
   controllers: [{ name: "escapes", watches: ["units"], create: watchEscapes }],
 };
