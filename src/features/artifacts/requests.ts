@@ -7,6 +7,7 @@ import { describeError, FlotillaError } from "../../util/error.ts";
 import {
   type ArtifactUse,
   decideDelivery,
+  EARLIER_REVISIONS,
   isEligible,
   lackingFiles,
   mustStore,
@@ -18,6 +19,7 @@ import {
   artifactOf,
   type Bundle,
   checksumFile,
+  filesOf,
   isBundle,
   isUnfitMachine,
   mayUseStore,
@@ -127,7 +129,12 @@ export async function deliverArtifacts(
   for (const [hash, uses] of byHash) if (!artifacts.uses.isInUse(hash)) artifacts.uses.reserve(hash, uses);
   artifacts.look(view.state.machines.keys(), "machines");
   const pause = (): Promise<void> => artifacts.uses.keepReserved(() => sleep(clock, POLL_MS));
-  for (const untilMs = clock.now() + limitMs; ; await pause()) {
+  const [untilMs, reconnectedMs] = [clock.now() + limitMs, clock.now() + REQUIRE_MS];
+  for (; ; await pause()) {
+    // An overloaded leader can lose all its connections for a moment.
+    const phases = [...leader.controllers.values()].map(({ phase }) => phase);
+    if (phases.length > 0 && phases.every((phase) => phase === "away") && clock.now() < reconnectedMs)
+      continue;
     const deliveries = [...byHash].flatMap(([hash, uses]) => deliveriesOf(leader, hash, uses));
     const isSettled = deliveries.every(({ pending }) => pending.length === 0);
     if (isSettled) for (const [hash, uses] of byHash) await expectRunnable(leader, hash, uses);
@@ -181,7 +188,10 @@ function deliveriesOf(
   const holders = reachable.filter((machine) => uses.some((use) => mustStore(facts, use, machine)));
   if (lacking.length > 0) {
     const target = holders[0] ?? reachable[0];
-    if (!target) throw new FlotillaError("artifact-missing", "no machine is available to store the artifact");
+    if (!target)
+      throw new FlotillaError("artifact-missing", "no machine is available to store the artifact", {
+        hint: "see flotillactl list-machines, and repeat the command when a machine is ready",
+      });
     return lacking.map((file) => ({ hash: file, uploadTo: target.id, pending: holders.map(({ id }) => id) }));
   }
   const pending = holders.filter((machine) => uses.some((use) => decideDelivery(facts, use, machine)));
@@ -211,6 +221,9 @@ export function refusalOf(
   return new FlotillaError(code, message, { at, hint: hints[code] });
 }
 
+const titleOf = (artifact: Artifact | Bundle): string =>
+  `${isBundle(artifact) ? artifact.title : `the artifact ${artifact.name}`} (sha256:${artifact.hash.slice(0, 12)})`;
+
 /** Refuses definitions whose artifacts are not on the machines yet. @throws FlotillaError `artifact-...` */
 async function requireArtifacts(leader: Leader, given: readonly GivenUnit[]): Promise<void> {
   const deliveries = await deliverArtifacts(leader, given, REQUIRE_MS);
@@ -218,13 +231,16 @@ async function requireArtifacts(leader: Leader, given: readonly GivenUnit[]): Pr
   if (!missing) return;
   const where =
     missing.uploadTo === null ? `not on machine ${missing.pending[0]} yet` : "not stored in the cluster";
-  throw new FlotillaError(
-    "artifact-missing",
-    `the artifact sha256:${missing.hash} is ${where}; nothing was changed`,
-    {
-      hint: "submit the unit from a directory that contains the file",
-    },
-  );
+  const use = [...(await usesOf(leader, given)).values()]
+    .flat()
+    .find(({ artifact }) => filesOf(artifact).includes(missing.hash));
+  const what = use ? `${titleOf(use.artifact)} of ${use.unit.name}` : `the artifact sha256:${missing.hash}`;
+  throw new FlotillaError("artifact-missing", `${what} is ${where}; nothing was changed`, {
+    hint:
+      missing.uploadTo === null
+        ? "repeat the command"
+        : `apply that release from a host that has it; the cluster keeps images and artifacts for only ${EARLIER_REVISIONS} earlier revisions`,
+  });
 }
 
 export const hooks: RequestHooks = {

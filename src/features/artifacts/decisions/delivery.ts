@@ -83,7 +83,7 @@ export interface ArtifactUse<Used extends Artifact | Bundle = Artifact | Bundle>
 }
 
 /** Artifacts are large, so they are kept for fewer earlier revisions than definitions are. */
-const EARLIER_REVISIONS = 2;
+export const EARLIER_REVISIONS = 2;
 
 export function useOf(unit: Unit | undefined): ArtifactUse[] {
   if (!unit) return [];
