@@ -29,6 +29,7 @@ import {
   rebootObstacle,
   runningJob,
   slotObstacle,
+  standbysOf,
 } from "./decisions.ts";
 import { inhibited } from "./scripts.ts";
 import { isRollingRebootOn, mayLoseData, type RebootSlot } from "./state.ts";
@@ -321,6 +322,7 @@ function createReboots(context: Leader): Reboots {
         machines.map(async (machine) => ({
           ...{ id: machine.id, machine },
           need: isIfNeeded ? await needOf(context, machine) : undefined,
+          standbys: standbysOf(view, machine.id),
           hasLeader: isLeadersMachine(facts(), machine),
           hasPrimary: [...state.replicaSets.values()].some((set) => machineOfPrimary(set) === machine.id),
           exclusive: [...view.placedOn(machine.id)].filter((unit) => state.placements.get(unit)?.exclusive)

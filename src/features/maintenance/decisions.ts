@@ -1,17 +1,21 @@
 import type { Decision } from "../../core/cluster/command.ts";
 import { callByAddress } from "../../core/cluster/machine-names.ts";
 import type { MachineRecord } from "../../core/cluster/state.ts";
+import { hooksOf } from "../../core/feature.ts";
 import { isUnobserved, type Situation } from "../../core/leader/decisions/situation.ts";
 import { type Checks, statusOn } from "../../core/leader/decisions/status.ts";
 import type { Verdict } from "../../core/leader/queue.ts";
 import type { MemberHealth } from "../../core/raft/consensus.ts";
 import { isGlobalLoadedOn, refusals, templateOf } from "../../core/schedule/constraint.ts";
 import { draftOf, type InPieces } from "../../core/schedule/draft.ts";
-import { heldBy } from "../../core/schedule/move.ts";
+import type { DecisionHooks } from "../../core/schedule/hooks.ts";
+import { heldBy, planMove } from "../../core/schedule/move.ts";
 import { spreadsByDefault } from "../../core/schedule/schedule.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { isWanted, movingTo } from "../../core/schedule/wanted.ts";
 import { describeStatus } from "../../core/unit/status.ts";
+import { isPart } from "../../core/unit/unit.ts";
+import { describeError } from "../../util/error.ts";
 import type { DrainProgress } from "./controller.ts";
 import { isRollingRebootOn, type RebootSlot } from "./state.ts";
 
@@ -198,17 +202,88 @@ interface RebootCandidate {
   readonly hasPrimary?: boolean;
   /** The number of its exclusive units, which are down while they move. */
   readonly exclusive: number;
+  readonly standbys?: readonly string[];
 }
 
-/** Machines with a primary or with many exclusive units come last. Their units then move to rebooted machines, and only once. */
-export const inRebootOrder = <Each extends RebootCandidate>(candidates: readonly Each[]): Each[] =>
-  [...candidates].sort(
-    (a, b) =>
-      Number(a.hasPrimary === true) - Number(b.hasPrimary === true) ||
-      a.exclusive - b.exclusive ||
-      Number(a.hasLeader) - Number(b.hasLeader) ||
-      (a.id < b.id ? -1 : 1),
-  );
+/**
+ * Machines with a primary or with many exclusive units come last, and a standby precedes the machine of its service. The units
+ * then move to rebooted machines, and only once.
+ */
+export function inRebootOrder<Each extends RebootCandidate>(candidates: readonly Each[]): Each[] {
+  const left = new Map(candidates.map((one) => [one.id, one]));
+  const secondMoves = ({ standbys = [] }: Each): number => standbys.filter((id) => left.has(id)).length;
+  const compare = (a: Each, b: Each): number =>
+    Number(a.hasPrimary === true) - Number(b.hasPrimary === true) ||
+    secondMoves(a) - secondMoves(b) ||
+    a.exclusive - b.exclusive ||
+    Number(a.hasLeader) - Number(b.hasLeader) ||
+    (a.id < b.id ? -1 : 1);
+  return candidates.map(() => {
+    const next = [...left.values()].reduce((best, one) => (compare(one, best) < 0 ? one : best));
+    left.delete(next.id);
+    return next;
+  });
+}
+
+/** The units of each group on a machine, in the order in which a drain moves them. */
+function groupsOn(view: View, machine: string): string[][] {
+  const here = [...view.placedOn(machine)].sort();
+  const groups = new Set(here.map((unit) => view.catalog.group(unit)));
+  return [...groups].map((group) => here.filter((unit) => group.includes(unit)));
+}
+
+/** The other machines that have the data of the groups on a machine, once for each group. */
+export const standbysOf = (view: View, machine: string): string[] =>
+  groupsOn(view, machine).flatMap((units) => {
+    const scores = new Map<string, number>();
+    for (const { scoreMachines } of hooksOf("decisions")) scoreMachines?.(view, units, scores);
+    return [...scores].flatMap(([id, score]) => (id !== machine && score > 0 ? id : []));
+  });
+
+/** An exclusive group is down during each move, so it avoids the machines that have yet to reboot. Its data weigh more. */
+function preferRebooted({ state }: View, units: readonly string[], scores: Map<string, number>): void {
+  if (!isRollingRebootOn(state) || !units.some((unit) => state.placements.get(unit)?.exclusive)) return;
+  // Instances must stay spread.
+  if (units.some((unit) => !isPart(unit) && templateOf(unit) !== undefined)) return;
+  for (const { machine } of state.rebootRound?.left ?? [])
+    scores.set(machine, (scores.get(machine) ?? 0) - 0.5);
+}
+
+export const hooks: DecisionHooks = { scoreMachines: preferRebooted };
+
+/** The move of a group before a reboot, or the reason that it cannot move. */
+export interface RebootMove {
+  readonly units: readonly string[];
+  readonly from: string;
+  readonly to?: string;
+  readonly reason?: string;
+}
+
+/** Predicts the moves of a rolling reboot of these machines, each after the preceding ones. */
+export function* planRebootMoves(
+  view: View,
+  machines: readonly string[],
+  whyAway: (machine: MachineRecord) => string | undefined,
+): InPieces<RebootMove[]> {
+  const { view: draft } = yield* draftOf(view);
+  if (view.volumeSurveyOf) draft.volumeSurveyOf = view.volumeSurveyOf;
+  const moves: RebootMove[] = [];
+  for (const [index, from] of machines.entries()) {
+    const left = machines.slice(index).map((machine) => ({ machine, bootId: "" }));
+    draft.state.rebootRound = { startedAt: 0, left, done: [], mayInterrupt: false, stopped: null };
+    for (const units of groupsOn(draft, from)) {
+      try {
+        const { to } = planMove(draft, units[0] ?? "", undefined, whyAway);
+        perform(draft, { units, to });
+        moves.push({ units, from, to });
+      } catch (error) {
+        moves.push({ units, from, reason: describeError(error) });
+      }
+      yield;
+    }
+  }
+  return moves;
+}
 
 // Rebalancing
 
@@ -271,7 +346,7 @@ function spreadKeys({ state, catalog }: View): SpreadKeys {
 const domainOf = (key: string | null, { id, metadata }: MachineRecord): string | undefined =>
   key === null ? id : metadata[key];
 
-function perform(draft: View, { units, to }: Relocation): void {
+function perform(draft: View, { units, to }: Pick<Relocation, "units" | "to">): void {
   const bootId = draft.state.machines.get(to)?.bootId ?? "";
   for (const unit of units) {
     const placement = draft.state.placements.get(unit);

@@ -4,6 +4,7 @@ import type { Feature } from "../../core/feature.ts";
 export const maintenance: Feature = {
   name: "maintenance",
   state: () => import("./state.ts"),
+  decisions: () => import("./decisions.ts"),
   scripts: () => import("./scripts.ts"),
   controller: () => import("./controller.ts"),
   requests: () => import("./requests.ts"),

@@ -29,10 +29,9 @@ import { isHolding } from "../../core/cluster/leases.ts";
 import { nameMachines } from "../../core/cluster/machine-names.ts";
 import type { MachineRecord } from "../../core/cluster/state.ts";
 import { untilObserved } from "../../core/leader/first-observation.ts";
-import type { Leader } from "../../core/leader/leader.ts";
-import { describeError, FlotillaError } from "../../util/error.ts";
+import { FlotillaError } from "../../util/error.ts";
 import { lossesOfMove } from "../datasets/decisions/placement.ts";
-import { planRebalance } from "./decisions.ts";
+import { planRebalance, planRebootMoves, type RebootMove } from "./decisions.ts";
 import { cancelReboots, rebootMachines } from "./requests.ts";
 import { isRollingRebootOn } from "./state.ts";
 
@@ -188,12 +187,22 @@ const rebootRoutes = [
     summary: "Plan a rolling reboot, without changing anything",
     query: rebootPlanQuery,
     answer: rebootPlanAnswer,
-    handle: async ({ leading, query: { machines, needed } }) => {
+    handle: async ({ leading, query: { machines, needed }, signal }) => {
       const { view, reboots } = leading.leader;
       const ids = machines?.split(",") ?? [...view.state.machines.keys()];
       const gone = ids.find((id) => !view.state.machines.has(id));
       if (gone !== undefined) throw new FlotillaError("machine-not-found", `no such machine: ${gone}`);
       const planned = await reboots.plan(ids, needed);
+      const whyAway = ({ id }: MachineRecord): string | undefined =>
+        leading.leader.controllers.get(id)?.phase === "ready" ? undefined : "not connected";
+      const moves = await inTurns(
+        planRebootMoves(
+          view,
+          planned.map(({ machine }) => machine.id),
+          whyAway,
+        ),
+        signal,
+      );
       return {
         ...revisionOf(leading),
         obstacle: named(
@@ -203,7 +212,7 @@ const rebootRoutes = [
         machines: planned.map(({ machine, need }) => ({
           machine: refer(machine),
           need: need ?? null,
-          groups: groupsLeaving(leading, machine),
+          groups: moves.filter(({ from }) => from === machine.id).map((move) => viewMove(leading, move)),
         })),
       };
     },
@@ -226,27 +235,22 @@ const rebootRoutes = [
 const named = ({ leader }: Leading, why: string | null | undefined): string | null =>
   why ? nameMachines(why, leader.view.state.machines) : null;
 
-/** Where each group on a machine would go now. */
-function groupsLeaving(leading: Leading, { id }: MachineRecord) {
-  const { view, plannedMoves }: Leader = leading.leader;
-  const here = [...view.placedOn(id)].sort();
-  const groups = new Set(here.map((unit) => view.catalog.group(unit)));
-  return [...groups].map((group) => {
-    const units = here.filter((unit) => group.includes(unit));
-    try {
-      const { to } = plannedMoves.plan(units[0] ?? "", undefined);
-      const dataLoss = lossesOfMove(view, units).map(({ reason }) => reason);
-      return {
-        units,
-        to: machineRefOf(leading, to),
-        reason: null,
-        ...(dataLoss.length > 0 ? { dataLoss } : {}),
-        ...leftBehindField(directoriesLeft(leading, units, id)),
-      };
-    } catch (error) {
-      return { units, to: null, reason: describeError(error) };
-    }
-  });
+function viewMove(
+  leading: Leading,
+  { units, from, to, reason }: RebootMove,
+): RebootPlanAnswer["machines"][number]["groups"][number] {
+  const { view } = leading.leader;
+  if (to === undefined) return { units: [...units], to: null, reason: reason ?? null };
+  // A group's first move already names what it loses.
+  const present = units.filter((unit) => view.placedOn(from).has(unit));
+  const dataLoss = lossesOfMove(view, present).map((loss) => loss.reason);
+  return {
+    units: [...units],
+    to: machineRefOf(leading, to),
+    reason: null,
+    ...(dataLoss.length > 0 ? { dataLoss } : {}),
+    ...leftBehindField(directoriesLeft(leading, present, from)),
+  };
 }
 
 function viewReboots(leading: Leading): RebootsAnswer {
