@@ -36,8 +36,11 @@ export async function runStopVerb(
   if (units.length === 0) return [];
   const names = units.map(({ name }) => name);
   const asked = `the request to ${verb} ${names.join(", ")}`;
+  const withData = verb === "destroy" ? await servicesWithData(session, units) : [];
   const request = desired ? client.desire({ names, desired }) : client.destroy({ names });
   await tellOnInterrupt(`${asked} may already have been sent`, request);
+  for (const name of withData)
+    tell(`Note: the data of ${name} are kept; to delete them, run flotillactl data delete ${name}`);
 
   // A global mount runs on where a unit needs it, so there is no state to wait for.
   const isWaitedFor = ({ isGlobal }: UnitView) => options.block && (verb === "destroy" || !isGlobal);
@@ -63,6 +66,13 @@ export async function runStopVerb(
   const failures = await tellOnInterrupt(`${asked} is still being processed`, waiting);
   if (failures.length > 0) throw failureError(failures, timeoutMs);
   return waited;
+}
+
+/** Those of the units that have a standby or backups. */
+async function servicesWithData({ client }: Session, units: readonly UnitView[]): Promise<string[]> {
+  if (!units.some(({ isExclusive }) => isExclusive)) return [];
+  const saved = new Set((await client.units()).units.map(({ backupOf }) => backupOf));
+  return units.map(({ name }) => name).filter((name) => saved.has(name));
 }
 
 /** Whether the unit's desired state is above the one that the command asks for. */
@@ -100,7 +110,9 @@ The command does not wait for global units.`,
   destroy: `
 Waits until the units have stopped. If a global unit cannot be stopped on an
 unreachable machine, a warning names the machine. A pattern matches template
-units only if it contains '@.', so use '*' '*@.*' to destroy all units.`,
+units only if it contains '@.', so use '*' '*@.*' to destroy all units.
+
+Data, volumes and backups are kept: see flotillactl data list.`,
 };
 
 /** Defines stop, unload or destroy. They differ in how far they take a unit back. */
