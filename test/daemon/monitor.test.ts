@@ -85,11 +85,17 @@ test("low space is a warning, and a disk that is full or cannot be written is cr
     createDiskProbe(path, { now: () => 0 }),
   );
   await Promise.all([good.measure(), gone.measure()]);
-  const disks = [...[1e9, 1e8, 1e6].map((freeBytes) => ({ ...good.report(), freeBytes })), gone.report()];
+  const disks = [
+    ...[1e9, 1e8, 1e6].map((freeBytes) => ({ ...good.report(), freeBytes, sizeBytes: 2e9 })),
+    gone.report(),
+  ];
   assert.equal(
     disks.map((disk) => [...diskProblems("m1", disk)][0]?.severity),
     [undefined, "warning", "critical", "critical"],
   );
+  const large = { ...good.report(), freeBytes: 1e9, sizeBytes: 3e10 };
+  assert.is([...diskProblems("m1", large)][0]?.kind, "member-disk-low");
+  assert.ok(good.report().sizeBytes >= good.report().freeBytes);
 });
 
 test.run();

@@ -72,6 +72,11 @@ export function runProblem(view: UnitView): Problem | undefined {
   const about = { unit, machine: view.machine ?? undefined, detail: describeReasons(reasons) };
   const where = (code: StatusCode) => observed.find((on) => processStatus(on).code === code);
   const failed = where("process-failed");
+  if (view.isRollbackUnfinished)
+    return problem("rollback-unfinished", "is stopped by an unfinished rollback", {
+      unit,
+      detail: `its definitions and data may not match; run flotillactl rollback ${projectOf(view) ?? unit} --data`,
+    });
   if (rests === "given-up")
     return problem("unit-failed", "has failed and is no longer retried", { ...about, since: failed?.since });
   if (failed) {
@@ -233,6 +238,7 @@ const MIB = 2 ** 20;
 /** A member writes its whole snapshot again before it removes the old one. */
 const DISK_FULL_BYTES = 32 * MIB;
 const DISK_LOW_BYTES = 256 * MIB;
+const DISK_LOW_FRACTION = 0.05;
 /** An election takes several syncs in a row. At 400 ms each, it outlasts the default lease. */
 const SYNC_SLOW_MS = 250;
 
@@ -346,7 +352,7 @@ export function* diskProblems(member: string, disk: WatchedMember["disk"]): Gene
       `the disk of ${name} ${disk.error ? "is not writable" : "is full"}`,
       space,
     );
-  else if (disk.freeBytes < DISK_LOW_BYTES)
+  else if (disk.freeBytes < Math.max(DISK_LOW_BYTES, (disk.sizeBytes ?? 0) * DISK_LOW_FRACTION))
     yield problem("member-disk-low", `the disk of ${name} is nearly full`, space);
   if (disk.syncMs >= SYNC_SLOW_MS) {
     const detail = `a sync in ${disk.path} takes ${disk.syncMs} ms, so leases can expire during an election`;

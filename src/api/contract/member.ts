@@ -32,6 +32,7 @@ export const versionAnswer = z.strictObject({
 const memberDisk = z.strictObject({
   path: z.string().describe("the data directory"),
   freeBytes: z.number(),
+  sizeBytes: z.number().optional().describe("the used and the free space together"),
   syncMs: z.number().describe("the median duration of recent syncs of a small test file"),
   error: z.string().optional().describe("why the test file cannot be written"),
 });

@@ -35,6 +35,7 @@ export const problemKinds = {
   "unit-failed": "critical",
   "unit-unhealthy": "critical",
   "unit-stopped": "critical",
+  "rollback-unfinished": "critical",
   "port-collision": "warning",
   "port-unreachable": "warning",
   "unit-restarting": "warning",

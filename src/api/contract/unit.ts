@@ -278,6 +278,10 @@ export const unitView = z.strictObject({
     })
     .optional()
     .describe("the usual cost of a snapshot of the unit's data; absent unless it is high"),
+  isRollbackUnfinished: z
+    .literal(true)
+    .optional()
+    .describe("true if an interrupted rollback with data has left the unit stopped"),
   trial: z
     .literal(true)
     .optional()

@@ -224,6 +224,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
     lostWrites: viewLostWrites(state, name),
     slowSnapshots: cost && { ...cost, remedy: remedyFor(leader, name) },
     trial: record?.trial ? (true as const) : undefined,
+    isRollbackUnfinished: record?.unfinishedRollback === undefined ? undefined : (true as const),
     undone: record?.undone && {
       ...record.undone,
       ...(hasRestorePoint(leader.view.state, record) && { hasSnapshot: true as const }),

@@ -106,6 +106,7 @@ interface DiskProbe {
 export function createDiskProbe(path: string, clock: Pick<Clock, "now">, sync = syncProbeFile): DiskProbe {
   let samples = new Array<number>(SAMPLES).fill(0);
   let freeBytes: number | undefined;
+  let sizeBytes: number | undefined;
   let error: string | undefined;
   let startedMs: number | undefined;
   return {
@@ -113,8 +114,9 @@ export function createDiskProbe(path: string, clock: Pick<Clock, "now">, sync = 
       if (startedMs !== undefined) return;
       startedMs = clock.now();
       try {
-        const { bavail, bsize } = await statfs(path);
+        const { bavail, bfree, blocks, bsize } = await statfs(path);
         freeBytes = bavail * bsize;
+        sizeBytes = (blocks - bfree + bavail) * bsize;
         samples = [...samples.slice(1), await sync(path, clock)];
         error = undefined;
       } catch (cause) {
@@ -127,7 +129,7 @@ export function createDiskProbe(path: string, clock: Pick<Clock, "now">, sync = 
       const runningMs = startedMs === undefined ? 0 : clock.now() - startedMs;
       const medianMs = samples.toSorted((a, b) => a - b)[Math.floor(SAMPLES / 2)] ?? 0;
       const syncMs = Math.round(runningMs >= HUNG_MS ? runningMs : medianMs);
-      return freeBytes === undefined ? undefined : { path, freeBytes, syncMs, error };
+      return freeBytes === undefined ? undefined : { path, freeBytes, sizeBytes, syncMs, error };
     },
   };
 }

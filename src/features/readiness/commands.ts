@@ -475,6 +475,11 @@ function explainState({ unit, stays, machineProblem }: WhyAnswer, nowMs: number)
   const { name, desired, machine, observed, rests } = unit;
   if (unit.isTemplate)
     return [`${name} is a template: only its instances run.`, suggest(`start ${name.replace("@.", "@1.")}`)];
+  if (unit.isRollbackUnfinished)
+    return [
+      `${name} is stopped by an unfinished rollback, so its definition and data may not match.`,
+      suggest(`rollback ${name} --data`),
+    ];
   if (unit.isGlobal) return explainGlobal(unit);
   if (machine === null) {
     if (desired === "inactive" && unit.reasons.length === 0)

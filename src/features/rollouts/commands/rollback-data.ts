@@ -88,6 +88,11 @@ async function restore(
       throw error;
     }
     await lasting.client.desire({ names: [...new Set([...plan.stop, ...plan.start])], desired: "loaded" });
+    await lasting.client
+      .call("POST /v1/restore-points/rollback", { body: { unit, release: plan.release, isUnfinished: true } })
+      .catch((cause) =>
+        tell(`Warning: the cluster will not report the unfinished rollback: ${describeError(cause)}`),
+      );
     for (const { by } of plan.snapshots) await requestBackup(lasting.client, { unit: by, do: "withdraw" });
     const state = `${unit} remains stopped, because its definitions and data may not match`;
     const hint = "repeat the command, or apply the later definitions again";

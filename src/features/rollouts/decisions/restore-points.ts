@@ -152,6 +152,9 @@ function findRelease(state: ClusterState, unit: string, revision: number | undef
   if (!record) throw new FlotillaError("unit-not-found", `no such unit: ${unit}`);
   const revisions = revisionsOf(state, record);
   const wanted = revisions.find(({ number }) => number === revision);
+  // The first attempt may have given the revision another number.
+  const isRenumbered = revision === undefined || revisions.some(({ number }) => number > revision);
+  if (!wanted && isRenumbered && record.unfinishedRollback !== undefined) return record.unfinishedRollback;
   if (revision !== undefined && !wanted) throw revisionNotFound(unit, revision, revisions);
   const matches = ({ units, snapshot }: RestorePoint): boolean =>
     units.some(

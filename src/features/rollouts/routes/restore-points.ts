@@ -42,6 +42,10 @@ const dataRollbackRequest = z.strictObject({
   unit: unitName,
   to: z.int().min(1).optional().describe("a revision number; default: the start of the last release"),
   release: z.int().optional().describe("from an earlier answer: restore the definitions of that plan"),
+  isUnfinished: z
+    .boolean()
+    .optional()
+    .describe("only record that the rollback was interrupted and has left its units stopped"),
 });
 const dataRollbackAnswer = z.strictObject({
   release: z.int(),
@@ -109,7 +113,14 @@ export const restorePointRoutes = [
       );
       const given = [...definitions].map(([name, { text, files = [] }]) => ({ name, text, files }));
       const options = { desired: undefined, replace: true };
-      if (given.length > 0 && body.release !== undefined)
+      if (body.isUnfinished) {
+        if (supports(leader.view.state, "unfinished-rollbacks"))
+          await proposeRequest(
+            leader,
+            { kind: "unfinished-rollback", release: plan.release, units: plan.start },
+            key,
+          );
+      } else if (given.length > 0 && body.release !== undefined)
         await requestSubmission(requests, given, options, key);
       else if (given.length > 0) {
         // A definition that is no longer valid, or whose image is gone, is refused before anything stops.

@@ -15,7 +15,7 @@ import { isSameDefinition } from "../../../core/cluster/state.ts";
 import { type SetDesired, type Submit, setDesired, submit } from "../../../core/cluster/units.ts";
 import { supports } from "../../../core/format.ts";
 import { hasPrimaryHook } from "../../replica-sets/options.ts";
-import { forgetInRestorePoints, recordRestorePoints } from "./restore-points.ts";
+import { forgetInRestorePoints, recordRestorePoints, recordUnfinishedRollback } from "./restore-points.ts";
 import {
   type FormerRevision,
   forgetRevisions,
@@ -147,7 +147,9 @@ function keepStart({ placements }: ClusterState, unit: string, keptStart: number
 
 /** A request clears the last rollback, and ends the verification unless the unit is to keep running. */
 function afterRequest({ trial, undone, ...record }: UnitRecord, desired: Desired): UnitRecord {
-  return trial !== undefined && desired === "launched" ? { ...record, trial } : record;
+  if (desired !== "launched") return record;
+  const { unfinishedRollback: _, ...launched } = record;
+  return trial === undefined ? launched : { ...launched, trial };
 }
 
 interface EndVerification extends Failure {
@@ -402,6 +404,7 @@ const commands = {
   "rollout-begin": request(beginRollout, { format: 10 }),
   "rollout-advance": request(advanceRollout, { format: ({ progress }) => (progress.cause ? 12 : 10) }),
   "restore-points": request(recordRestorePoints, { format: 12 }),
+  "unfinished-rollback": request(recordUnfinishedRollback, { format: 13 }),
   "end-trial": decision(endVerification, { format: ({ cause }) => cause && 12 }),
 };
 

@@ -8,6 +8,10 @@ declare module "../../../core/cluster/state.ts" {
     /** By the service that owns the dataset, oldest first. */
     readonly restorePoints: Map<string, readonly RestorePoint[]>;
   }
+  interface UnitRecord {
+    /** The release whose rollback with data has left this unit stopped. Present until the unit is started or changed. */
+    readonly unfinishedRollback?: number;
+  }
 }
 
 /** A dataset and the units that use it, as they were when a release began. */
@@ -64,6 +68,24 @@ export function recordRestorePoints(ctx: ApplyContext, { datasets }: BeginReleas
     const pins = points.flatMap((point) => point.snapshot ?? []);
     for (const { by } of [...pinsOf(state, service), ...pins]) ctx.changes.units.add(by);
     state.pinnedSnapshots.set(service, pins);
+  }
+  return done();
+}
+
+interface UnfinishedRollback {
+  readonly release: number;
+  readonly units: readonly string[];
+}
+
+export function recordUnfinishedRollback(
+  { state, changes }: ApplyContext,
+  { release, units }: UnfinishedRollback,
+): Answer {
+  for (const name of units) {
+    const record = state.units.get(name);
+    if (!record || record.desired === "launched") continue;
+    state.units.set(name, { ...record, unfinishedRollback: release });
+    changes.units.add(name);
   }
   return done();
 }
