@@ -1,6 +1,7 @@
 // Rollouts, artifacts and exports.
 import { existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import { waitUntil } from "../../rig/process.ts";
 import { askProxy, proxyHosts } from "../clients.ts";
 import { apply, change, setWebVariable, WEB_FILE } from "../directory.ts";
 import { askReplicas, claim } from "../judge.ts";
@@ -87,6 +88,42 @@ export const releases: readonly Step[] = [
         );
       operator.local("sed", "-i", "/^ExecStartPre=.bin.sleep 5/d", migration);
       await apply(site);
+    },
+  },
+  {
+    name: "idle-release",
+    run: async ({ site }) => {
+      const { operator } = site;
+      const release = (file: string) => {
+        operator.write(
+          "notes.service",
+          "[Service]",
+          "StateDirectory=notes",
+          "RuntimeDirectory=notes",
+          `ExecStartPre=/bin/touch /run/notes/${file}`,
+          "ExecStart=/bin/sleep infinity",
+          "[X-Flotilla]",
+          "HealthCheck=exec:test -e /run/notes/up",
+          "MaxDataLoss=infinity",
+        );
+        return operator.attempt("start", "--replace", "--no-block", "notes.service");
+      };
+      await release("up");
+      if (await change(site, "start", "notes.service")) {
+        await release("wrong");
+        // The start period and the two idle minutes.
+        await sleep(160_000);
+        const isUp = async () => {
+          const found = await Promise.allSettled(
+            site.rig.machines.map((machine) => machine.exec("test", "-e", "/run/notes/up")),
+          );
+          return found.some(({ status }) => status === "fulfilled");
+        };
+        await waitUntil(site.patienceS * 1000, "the idle release is rolled back", isUp).catch((error) =>
+          site.report("stuck", String(error)),
+        );
+      }
+      await change(site, "destroy", "notes.service");
     },
   },
   {
