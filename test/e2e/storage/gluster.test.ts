@@ -33,10 +33,12 @@ async function put(template: string, settings: Readonly<Record<string, unknown>>
   return name;
 }
 
-const ask = (machine: Machine, volume: string) =>
-  shell(machine, askScript, "copies", "gluster", volume, "mnt-gluster.mount", "15", glusterDriver);
-const copiesOn = async (machine: Machine) =>
-  parseCopies(await ask(machine, "data"))
+const ask = (machine: Machine, volume: string, stale = "") => {
+  const question = ["copies", "gluster", volume, "mnt-gluster.mount", "15", glusterDriver];
+  return shell(machine, askScript, ...question, "", "", "", stale);
+};
+const copiesOn = async (machine: Machine, stale = "") =>
+  parseCopies(await ask(machine, "data", stale))
     .map(({ name, state }) => `${name} ${state}`)
     .join(", ");
 
@@ -64,17 +66,29 @@ test("its driver tells of the copies, on every server", async () => {
   assert.match(none, "exit 2: Volume nosuch does not exist");
 });
 
-test("a machine is lost: writes wait a moment, its copy is away, and is rebuilt when it is back", async () => {
-  await m3.vanish();
-  await shell(m1, "for i in {1..40}; do echo $i >/mnt/gluster/file-$i; done");
-  await waitUntil(30_000, "it is missed", async () => (await copiesOn(m1)).endsWith("m3 away"));
-  await m3.boot();
-  await m3.exec("systemctl", "start", "gluster-brick.service");
-  await waitUntil(60_000, "its copy is whole", async () => {
-    const copies = await copiesOn(m1);
-    return copies === "m1 whole, m2 whole, m3 whole";
+// Gluster's own crawl runs on one of the three, chosen by its UUID.
+for (const [victim, other] of [
+  [m3, m1],
+  [m2, m3],
+  [m1, m2],
+] as const)
+  test(`${victim.name} loses power: its copy is whole only when it has what it missed, and what it had not synced`, async () => {
+    const { name } = victim;
+    // The journal has the first file, but not its contents, and lacks the second. Gluster records neither as pending.
+    await shell(other, "cd /mnt/gluster; mkdir -p $1/before; echo appended >$1/before/a; sleep 2", name);
+    await shell(victim, "echo >/root/commit; sync /root/commit");
+    await shell(other, "echo created >/mnt/gluster/$1/before/b; sleep 1.5", name);
+    await victim.vanish();
+    await shell(other, "for i in {1..40}; do echo $i >/mnt/gluster/$1/file-$i; done", name);
+    await waitUntil(30_000, "it is missed", async () => (await copiesOn(other)).includes(`${name} away`));
+    await victim.boot();
+    await victim.exec("systemctl", "start", "mnt-gluster.mount");
+    await waitUntil(120_000, "its copy is whole", async () => {
+      const copies = await copiesOn(other, name);
+      return copies === "m1 whole, m2 whole, m3 whole";
+    });
+    const contents = await shell(victim, "cd /srv/gluster/data/$1; cat before/* file-40", name);
+    assert.is(contents, "appended\ncreated\n40\n");
   });
-  assert.is((await shell(m3, "cat /srv/gluster/data/file-40")).trim(), "40");
-});
 
 test.run();

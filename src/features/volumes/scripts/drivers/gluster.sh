@@ -34,6 +34,56 @@ blamed() {                                 # by bricks of this machine: a line f
       sed -n '/=0x0*$/d; s/^trusted\.afr\.\([^=]*\)=.*/blamed \1/p'
   done
 }
+
+# Gluster does not sync appended data or new names. A brick that loses them in a power cut has truncated or missing files, although
+# no entry is pending. So a replica that was out of sync is whole only after a full heal, which runs in a unit of its own.
+heal_unit=flotilla-heal-$volume.service heal_log=${GLUSTER_NOTES:-/run/flotilla-volumes}/.$volume.heal
+
+full_heal() {                              # VOLUME REPLICAS: its last line is "healed", or an error
+  local i point crawls
+  point=$(mktemp -d) || return
+  # Gluster's crawl lists a single brick, which may be the damaged one. A lookup restores a name that a brick lacks.
+  for ((i = 0; i < $2; i++)); do
+    glusterfs --volfile-server=localhost --volfile-id="$1" --log-file=/dev/null --read-only --use-readdirp=no \
+      --xlator-option='*replicate*.'{choose-local=off,read-subvolume-index=$i} "$point" || { echo "cannot mount the volume"; return 1; }
+    LC_ALL=C find "$point" -printf %s 2>&1 >/dev/null | grep -vE 'No such file|Stale file handle' && return 1
+    umount "$point" || return
+  done
+  sleep 5                                  # the self-heal daemons reconnect every 3 s, and silently skip a brick until then
+  gluster --mode=script volume heal "$1" full || return
+  while sleep 2; do
+    crawls=$(gluster --mode=script volume heal "$1" statistics) || { echo "$crawls"; return 1; }
+    [[ $crawls =~ "Crawl is in progress"[[:space:]]+"Type of crawl: FULL" ]] || { echo healed; return; }
+  done
+}
+
+is_healed() {                              # starts the heal if necessary
+  local result
+  systemctl -q is-active "$heal_unit" && return 1
+  # An older log is from an earlier outage, or from a failure that is due for a retry.
+  if [ "$(find "$heal_log" -mmin -1 2>/dev/null)" ]; then
+    result=$(grep . "$heal_log" | tail -n 1)
+    [ "$result" = healed ] && touch "$heal_log" && return
+    echo "the full heal failed: ${result:-it was interrupted}" >&2
+    exit 1
+  fi
+  { declare -f full_heal; echo 'full_heal "$@"'; } >"$heal_log.sh" &&
+    systemd-run -q --collect --unit="$heal_unit" -p PrivateTmp=yes -p StandardOutput="truncate:$heal_log" \
+      bash "$heal_log.sh" "$volume" "${size:-1}" || exit 1
+  return 1
+}
+
+verify_replicas() {                        # filters the report
+  local report name state rest
+  report=$(cat)
+  if [[ $FLOTILLA_STALE && $report != *" away"* ]]; then is_healed && FLOTILLA_STALE=
+  elif [ -e "$heal_log" ]; then systemctl stop --no-block "$heal_unit" 2>/dev/null; rm -f "$heal_log"; fi
+  while read -r name state rest; do
+    [[ $state == whole && " $FLOTILLA_STALE " == *" $name "* ]] && state=rebuilding
+    echo "$name $state${rest:+ $rest}"
+  done <<<"$report"
+}
+
 size=$(of sub_count "$state/vols/$volume/info")
 { bricks; blamed; echo "$said"; } | awk -v size="${size:-0}" '
   $1 == "brick-id" { id[$2] = $3; is_ours[$2] = $4 }
@@ -57,8 +107,8 @@ size=$(of sub_count "$state/vols/$volume/info")
       else if (ours[s] && !is_ours[brick[i]]) left = 0
       host = name[i]
       if (hosts[host] > 1) { host = brick[i]; gsub(/[^A-Za-z0-9_.:-]/, "-", host) }
-      if (!is_here[i]) print host, "away", most[s], "entries"
+      if (!is_here[i]) print host, "away", most[s] + 0, "entries"
       else if (left > 0) print host, "rebuilding", left, "entries"
       else print host, "whole"
     }
-  }'
+  }' | verify_replicas
