@@ -2,6 +2,8 @@ import { sleep, systemClock } from "../../../src/util/clock.ts";
 import type { Cluster } from "../rig/cluster.ts";
 
 const WAIT_MS_MAX = 120_000;
+/** Most questions cost a member a TLS handshake, which slows down what the story waits for. */
+const PAUSE_MS_MAX = 1_000;
 /** flotillactl's exit status without a majority, after it has asked for six seconds. */
 const NO_LEADER = 5;
 
@@ -32,9 +34,9 @@ export async function until(
   limitMs = WAIT_MS_MAX,
 ): Promise<void> {
   const limitAt = systemClock.now() + limitMs;
-  while (!(await isSo())) {
+  for (let pauseMs = 100; !(await isSo()); pauseMs = Math.min(pauseMs * 1.2, PAUSE_MS_MAX)) {
     if (systemClock.now() > limitAt) throw new Error(`gave up waiting until ${what}`);
-    await sleep(systemClock, 100);
+    await sleep(systemClock, pauseMs);
   }
 }
 
