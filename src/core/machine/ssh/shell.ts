@@ -18,7 +18,8 @@ export function asRoot(user: string, argv: readonly string[]): readonly string[]
 // sshd runs every command through the user's login shell, whose syntax is unknown and whose startup files may print anything.
 
 /** Printed on both streams before the command. It is assembled by printf, so a shell that traces its commands cannot print it. */
-const marker = Buffer.from("<flotilla-output>");
+// A string, because the web UI loads this file and has no Buffer.
+const marker = "<flotilla-output>";
 
 /**
  * Decodes and runs $1. bash reads ~/.bashrc if it believes that sshd has started it, which it does below SHLVL 2; it would then
