@@ -19,6 +19,7 @@ export const clientPaths = [
   "test/features/apply/commands/",
   "test/features/containers/commands/",
   "test/features/containers/decisions/",
+  "test/features/repairs/commands/",
   ...inFolder("test/bootstrap", "authority cluster-file node plan release"),
 ];
 

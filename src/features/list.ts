@@ -13,6 +13,7 @@ import { incidents } from "./incidents/feature.ts";
 import { maintenance } from "./maintenance/feature.ts";
 import { proxy } from "./proxy/feature.ts";
 import { readiness } from "./readiness/feature.ts";
+import { repairs } from "./repairs/feature.ts";
 import { replicaSets } from "./replica-sets/feature.ts";
 import { rollouts } from "./rollouts/feature.ts";
 import { syncVolumes } from "./sync-volumes/feature.ts";
@@ -31,6 +32,7 @@ export const features: readonly Feature[] = [
   rollouts,
   proxy,
   health,
+  repairs,
   dns,
   maintenance,
   diagnosis,
@@ -91,6 +93,7 @@ export const order: Order = {
     "firewalls",
     "publishedPorts",
     "applies",
+    "repairs",
   ],
   options: [
     "Exclusive",

@@ -244,6 +244,10 @@ export const unitView = z.strictObject({
     .describe("the step that the unit is waiting for, such as `failover from m2: lease expires in 3.2 s`"),
   syncVolume: volumeStatus.optional(),
   startsAfter: unitName.optional().describe("the unit of `After=` that `pending` describes"),
+  repair: z
+    .enum(["running", "saving"])
+    .optional()
+    .describe("present while the service is reserved for a command, and while its writes are saved"),
   escapes: z
     .array(z.strictObject({ unit: z.string(), pid: z.int(), cgroup: z.string(), claim: z.string() }))
     .optional()

@@ -35,6 +35,7 @@ const statuses: Readonly<Record<string, number>> = {
   "reboot-turn-taken": 409,
   "units-moving": 409,
   "request-cancelled": 409,
+  "repair-under-way": 409,
   "rollout-under-way": 409,
   "apply-superseded": 409,
   "migration-running": 409,

@@ -11,6 +11,7 @@ import { awaitedBy } from "../../core/leader/start-order.ts";
 import { closureOf } from "../../core/schedule/catalog.ts";
 import { collisionsOf, refuseGlobal } from "../../core/schedule/constraint.ts";
 import { failoverDelayMs, isExclusive } from "../../core/schedule/exclusive.ts";
+import { whyReserved } from "../../core/schedule/hooks.ts";
 import { refusalsOfRestore } from "../../core/schedule/schedule.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { isWanted, missingPeer, movingTo, needsOf } from "../../core/schedule/wanted.ts";
@@ -217,6 +218,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
     proxy: proxyOf(leader, name),
     portWarning: leader.publishedPorts.warningOf(name) ?? leader.healthChecks.warningOf(name),
     syncVolume: leader.syncVolumes.statusOf(name),
+    repair: state.repairs.get(name)?.phase,
     escapes: leader.escapes.of(name),
     isWalArchiveFailing: leader.walArchives.isFailing(name) || undefined,
     isRepositoryShared: leader.snapshotCosts.isShared(name) || undefined,
@@ -422,6 +424,8 @@ function pendingFor(
   if (leftMs !== undefined)
     return `failover from ${where}: lease expires in ${(leftMs / 1000).toFixed(1)} s${waitReason(view, placement)}${sooner}`;
   const first = home.waitsFor(name);
+  const reservation = whyReserved(view, first ?? name) ?? whyReserved(view, name);
+  if (reservation !== undefined) return reservation;
   if (first === awaitedVolume) return leader.syncVolumes.describeWait(name);
   if (first !== undefined && awaitedBy(view, name).includes(first)) return { after: first };
   if (isDelivery(first)) return `delivery of ${first}`;

@@ -5,13 +5,19 @@ import { usageError } from "../exit.ts";
 /** The flags that take a value, with their dashes. */
 type Valued = ReadonlySet<string>;
 
+/** In a group of short flags, such as `-itu`, the first that has a value takes the rest of the word, or else the next word. */
+const takesNextWord = (arg: string, valued: Valued): boolean =>
+  arg.startsWith("--")
+    ? valued.has(arg)
+    : [...arg].findIndex((letter) => valued.has(`-${letter}`)) === arg.length - 1;
+
 /** The indexes of the words that are neither options nor their values. Words after `--` do not count. */
 function operands(args: readonly string[], valued: Valued): number[] {
   const found: number[] = [];
   for (let i = 0; i < args.length && args[i] !== "--"; i++) {
     const arg = args[i] ?? "";
     if (!arg.startsWith("-") || arg === "-") found.push(i);
-    else if (valued.has(arg)) i++;
+    else if (takesNextWord(arg, valued)) i++;
   }
   return found;
 }

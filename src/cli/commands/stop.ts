@@ -75,9 +75,9 @@ async function servicesWithData({ client }: Session, units: readonly UnitView[])
   return units.map(({ name }) => name).filter((name) => saved.has(name));
 }
 
-/** Whether the unit's desired state is above the one that the command asks for. */
-const isHigher = ({ desired }: UnitView, verb: "stop" | "unload"): boolean =>
-  desired === "launched" || (desired === "loaded" && verb === "unload");
+/** Whether the unit's desired state is above the one that the command asks for, or a command runs in its place. */
+const isHigher = ({ desired, repair }: UnitView, verb: "stop" | "unload"): boolean =>
+  desired === "launched" || repair === "running" || (desired === "loaded" && verb === "unload");
 
 /** An inactive unit is an error only if it was named. A pattern skips it. */
 function refuseInactive(units: readonly UnitView[], given: readonly string[]): void {

@@ -98,10 +98,15 @@ export function apply(
   const tell: ApplyContext["tell"] = (event) =>
     record(state, storedForm(state, { index: entry.index, at, ...event }));
   const answer =
-    refuseTooNew(state, command) ?? handler({ state, changes, at, term: entry.term, tell }, command);
+    refuseTooNew(state, command) ??
+    refuseByFeatures(state, command) ??
+    handler({ state, changes, at, term: entry.term, tell }, command);
   if (key !== undefined) remember(state, key, answer);
   return { answer, changes };
 }
+
+const refuseByFeatures = (state: ClusterState, command: Command): Answer | undefined =>
+  hooksOf("state").flatMap((hooks) => hooks.refuseCommand?.(state, command) ?? [])[0];
 
 function storedForm(state: ClusterState, event: StructuredEvent): ClusterEvent {
   return (

@@ -58,6 +58,8 @@ interface PlacementHooks {
 
 /** Changes of a machine or of the whole cluster. */
 interface ClusterHooks {
+  /** Refuses a command of any kind, before its handler runs. */
+  refuseCommand?(state: ClusterState, command: Command): Answer | undefined;
   /** The machine is lost. This is called before its units are released. */
   machineLost?(ctx: ApplyContext, machine: string): void;
   /** The storage format has been raised from `from`. */

@@ -32,6 +32,12 @@ interface ConnectionHooks {
 interface InstallationHooks {
   /** Extends a unit for installation on a machine. Each feature gets the record as modified by the features before it. */
   extendUnit?(view: View, record: UnitRecord, machine: string): UnitExtension;
+  /** Called before a unit's files are written, with its present and its new drop-in. `stop` resolves when that is a proof. */
+  beforePush?(
+    link: MachineLink,
+    dropIns: { readonly before: string | undefined; readonly after: string },
+    stop: () => Promise<void>,
+  ): Promise<void>;
   /** Makes a unit file and its drop-ins acceptable to systemd-analyze, without the cluster state that `extendUnit` has. */
   prepareVerification?(unit: UnitTexts): UnitTexts;
 }

@@ -11,6 +11,7 @@ import { type DelayClass, filesDirectory, leaseSlice, namesOf, unitDirectory } f
 import { closureOf } from "../schedule/catalog.ts";
 import { isGlobalLoadedOn, reasonToLeave, replacerOf } from "../schedule/constraint.ts";
 import { delayClassOf, isExclusive, isPlacedAs } from "../schedule/exclusive.ts";
+import { whyReserved } from "../schedule/hooks.ts";
 import { recordOn, type View } from "../schedule/view.ts";
 import { isWanted, missingPeer, nextMachineOf, spawnedBy, spawnerOn } from "../schedule/wanted.ts";
 import { type Attachment, dropInMode, wholeText } from "../unit/attachment.ts";
@@ -127,13 +128,16 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
   const starter = rest || record.desired !== "launched" ? launchedRequirer(view, machineId, name) : undefined;
   // A job that is done runs again only when systemd starts it, for its timer or for a unit that requires it.
   const isLaunched = record.desired === "launched" && !(rest?.kind === "done" && starter !== undefined);
-  const needer = isLaunched ? name : starter;
+  const isReserved = whyReserved(view, name) !== undefined;
+  const needer = isLaunched ? name : isReserved ? "a command" : starter;
   return {
     ...present,
     kind: isLaunched ? "launched" : needer !== undefined ? "needed" : "loaded",
     // A unit that requires it starts it anyway, as systemd does.
-    rests: rest !== undefined && starter === undefined,
+    rests: rest !== undefined && starter === undefined && !isReserved,
     after: [
+      // A reserved unit never counts as prepared.
+      ...(isReserved ? [name] : []),
       ...required,
       ...hooksOf("scripts").flatMap((hooks) => hooks.prerequisites?.(view, required) ?? []),
       // A socket does not start without its service, nor a target with a unit that systemd does not know.
@@ -224,10 +228,10 @@ function wantedOnTarget(view: View, record: UnitRecord, machine: string): Wanted
   return { ...idle, ...files, dropIn, exclusive, generation: placement?.generation ?? 0, reason };
 }
 
-/** A launched unit on this machine that needs or triggers `name`, directly or through others, or that `name` works for. */
+/** A launched or reserved unit on this machine that needs or triggers `name`, directly or through others, or that `name` works for. */
 function launchedRequirer(view: View, machine: string, name: string): string | undefined {
   const isLaunchedHere = (other: string) => {
-    if (view.state.units.get(other)?.desired !== "launched") return false;
+    if (view.state.units.get(other)?.desired !== "launched" && !whyReserved(view, other)) return false;
     const placement = view.state.placements.get(other);
     return placement ? placement.machine === machine : view.catalog.globals.has(other);
   };

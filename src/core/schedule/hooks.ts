@@ -80,6 +80,11 @@ interface PlacementRules {
 
 /** When a unit starts and stops, and whether it is up. */
 interface LifecycleRules {
+  /**
+   * Why something else uses the unit's placement. The unit and its requirements then have their gates, even if it is stopped. But
+   * its group does not move, and the leader starts neither the unit nor those that require it.
+   */
+  whyReserved?(view: View, unit: string): string | undefined;
   /** The unit that `[X-Flotilla] After=` waits for when it names this one. */
   resolveAfter?(named: Unit): string | undefined;
   /** Whether `unit` may start although `awaited`, which it comes after, is not ready. */
@@ -110,6 +115,9 @@ export function firstAnswer<Answer>(ask: (hooks: DecisionHooks) => Answer | unde
   }
   return undefined;
 }
+
+export const whyReserved = (view: View, unit: string): string | undefined =>
+  firstAnswer((hooks) => hooks.whyReserved?.(view, unit));
 
 export const anyFeature = (ask: (hooks: DecisionHooks) => boolean | undefined): boolean =>
   hooksOf("decisions").some(ask);

@@ -3,7 +3,7 @@ import type { Held } from "../cluster/command.ts";
 import { callByAddress } from "../cluster/machine-names.ts";
 import type { MachineRecord } from "../cluster/state.ts";
 import { byMachine, type Refusal, refusals } from "./constraint.ts";
-import { firstAnswer } from "./hooks.ts";
+import { firstAnswer, whyReserved } from "./hooks.ts";
 import { rank } from "./schedule.ts";
 import type { View } from "./view.ts";
 import { isWanted } from "./wanted.ts";
@@ -37,6 +37,9 @@ export function planMove(view: View, name: string, to: string | undefined, away:
   if (to !== undefined && !given) throw new FlotillaError("machine-not-found", `no such machine: ${to}`);
   if (given && held.every(({ machine }) => machine === to)) return moveTo(given.id);
   for (const { machine } of held) if (machine !== to) checkReached(view, machine, away);
+  const [reservation] = group.flatMap((unit) => whyReserved(view, unit) ?? []);
+  if (reservation !== undefined)
+    throw new FlotillaError("move-refused", `cannot move ${name}: ${reservation}`);
 
   const candidates = given ? [given] : rank(view, group).inOrder.filter((machine) => !isHome(machine));
   const all: Refusal[] = [];

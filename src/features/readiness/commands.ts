@@ -504,6 +504,7 @@ function explainState({ unit, stays, machineProblem }: WhyAnswer, nowMs: number)
       `The state of ${name} is unknown: ${on} is unreachable. If the machine is powered off, confirm this to fail over without waiting.`,
       suggest(`machine confirm-dead ${argumentFor(machine)}`),
     ];
+  if (unit.repair) return [`${name} is reserved for a command on ${on}. A stop ends that command.`];
   if (rests === "done") return [`${name} completed successfully on ${on}.`, suggest(`restart ${name}`)];
   if (rests === "given-up")
     return [

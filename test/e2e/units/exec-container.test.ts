@@ -144,6 +144,7 @@ test("both work in a Compose project, and run also after its container has ended
   );
   assert.is(await output("run", "shop-web", "sh", "-c", probe), `${settings}...`);
 
+  await expect("start", "shop");
   const { ended } = start([
     "run",
     "shop-web",

@@ -117,11 +117,12 @@ const writer = (...lines: string[]) =>
     ...["[X-Flotilla]", "Exclusive=yes", ...lines],
   );
 
-test("run is refused for an exclusive unit that is stopped", async () => {
+test("run is under the lease also for an exclusive unit that is stopped", async () => {
   await expect("load", writer());
-  const { code, stderr } = await call(["run", "writer", "true"]);
-  assert.match(stderr, "its data may not be changed there");
-  assert.is(code, 3);
+  assert.match(
+    await output("run", "writer", "cat", "/proc/self/cgroup"),
+    "/flotilla.slice/flotilla-command-",
+  );
   await expect("start", "writer");
 });
 
@@ -154,10 +155,10 @@ test("a move of a unit that has failed kills its command, also without the watch
   );
   await expect("start", file);
   const machine = await home("failing.service");
-  await machine.exec("systemctl", "kill", "--signal=KILL", "failing");
-  await waitUntil(30_000, "the unit has failed", async () => !(await runs(machine, "sleep 4005")));
   const { ended } = start(["run", "failing", "sh", "-c", "trap '' TERM; sleep 4006"]);
   await waitUntil(30_000, "the command runs", () => runs(machine, "^sleep 4006"));
+  await machine.exec("systemctl", "kill", "--signal=KILL", "failing");
+  await waitUntil(30_000, "the unit has failed", async () => !(await runs(machine, "sleep 4005")));
   await machine.exec("systemctl", "kill", "--signal=STOP", "flotilla-command-*-watch.service");
   await expect("move", "failing");
   assert.not.ok(await runs(machine, "^sleep 4006"));

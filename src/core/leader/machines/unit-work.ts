@@ -13,6 +13,7 @@ import { createFailedSteps, type ObservedUnits } from "../../reconcile/observed-
 import { isRunning, plan, type Seen, type Step, UNKNOWN_TEXT } from "../../reconcile/plan.ts";
 import { finalRuns, type Wanted, wantedOn } from "../../reconcile/wanted.ts";
 import { closureOf } from "../../schedule/catalog.ts";
+import { whyReserved } from "../../schedule/hooks.ts";
 import type { View } from "../../schedule/view.ts";
 import { isWanted } from "../../schedule/wanted.ts";
 import type { LeaderContext } from "../context.ts";
@@ -83,6 +84,14 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
       onWake(dependent);
     }
   };
+  const preparePush = async (
+    unit: string,
+    { dropIn, reason }: Extract<Step, { do: "push" }>,
+  ): Promise<void> => {
+    const dropIns = { before: observedUnits.of(unit).dropIn, after: dropIn };
+    for (const { beforePush } of hooksOf("scripts"))
+      if (beforePush) await beforePush(link, dropIns, () => execute(unit, { do: "stop", reason }));
+  };
   const settle = async (unit: string, isOrdered: boolean): Promise<void> => {
     if (isOrdered && isReturning(view, machineId, unit)) await sleep(clock, PLACE_MS);
     if (failedSteps.has(unit)) await failedSteps.reread(unit);
@@ -114,6 +123,7 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
       log("debug", `${step.do}: ${step.reason}`, { machine: machineId, unit });
       if (wanted.kind !== "absent") await restartDependents(unit, step);
       else for (const check of removalChecks) await check(options, unit);
+      if (step.do === "push") await preparePush(unit, step);
       await execute(unit, step).catch((error) => failedSteps.note(unit, step, error));
       wake(unit);
     }
@@ -138,7 +148,7 @@ function isPreparedOn(
     return awaitedMachines(view.state).length === 0 && observedUnits.of(unit).active === "active";
   if (!view.state.units.has(unit)) return true;
   const wanted = wantedOn(view, machineId, unit);
-  if (wanted.kind === "absent") return false;
+  if (wanted.kind === "absent" || whyReserved(view, unit)) return false;
   const seen = observedUnits.of(unit);
   const isPushed = seen.text === wanted.text && seen.dropIn === wanted.dropIn;
   return isPushed && (!wanted.exclusive || seen.gate === wanted.generation);

@@ -3,19 +3,23 @@
 
 print() { printf '%s\0' "$@"; }
 
-# enter PID COMMAND... prints a command line that takes the namespaces, directories, user and groups of a process.
+# enter PID IDS COMMAND... prints a command line that takes the namespaces, directories, user and groups of a process. IDS is empty,
+# or "UID GID GROUP..." of another user.
 enter() {
-  local PATH=/usr/sbin:/usr/bin:/sbin:/bin pid=$1 key value uid='' options=() space
-  shift
+  local PATH=/usr/sbin:/usr/bin:/sbin:/bin pid=$1 ids=$2 key value uid='' gid groups options=() space
+  shift 2
   while read -r key value; do
     case $key in
       Uid:) read -r _ uid _ <<<"$value" ;;
-      Gid:) read -r _ value _ <<<"$value" && options+=("--regid=$value") ;;
-      Groups:) if [ "$value" ]; then options+=("--groups=${value// /,}"); else options+=(--clear-groups); fi ;;
+      Gid:) read -r _ gid _ <<<"$value" ;;
+      Groups:) groups=$value ;;
       NoNewPrivs:) [ "$value" = 0 ] || options+=(--no-new-privs) ;;
     esac
   done <"/proc/$pid/status"
   [ "$uid" ] || return
+  [ -z "$ids" ] || read -r uid gid groups <<<"$ids"
+  options+=("--regid=$gid")
+  if [ "$groups" ]; then options+=("--groups=${groups// /,}"); else options+=(--clear-groups); fi
   options+=("$(type -P nsenter || echo nsenter)" "--target=$pid" --root --wd --preserve-credentials "--setuid=$uid" --uts)
   # nsenter demands one namespace. Of the others, only those that differ: for a PID namespace it forks, and Ctrl-C
   # would then end it before the command.
@@ -42,15 +46,17 @@ without() {
   echo "${kept#,}"
 }
 
-# in_container exec|run NAME --pty|--pipe PID LOCKS COUNT COMMAND... PODMAN... prints the command line of Podman. PID is 0 unless the
-# service runs, COMMAND has COUNT words, and PODMAN is the service's ExecStart=.
+# in_container exec|run NAME --pty|--pipe|--copy PID LOCKS COUNT COMMAND... [--OPTION VALUE]... PODMAN... prints the command line of
+# Podman. PID is 0 unless the service runs, COMMAND has COUNT words, and PODMAN is the service's ExecStart=. With --copy, COMMAND runs
+# on the machine instead: see copy.sh.
 in_container() {
   local mode=$1 name=$2 pid=$4 io=(--interactive --detach-keys=) command=("${@:7:$6}") podman=() options=() container='' maps=''
-  local option value lock
+  local access=$3 option value lock
   [ "$3" = --pipe ] || io+=(--tty)
   # podman exec fails while a snapshot has paused the container. Any later pause includes this unit: see pause.sh.
   for lock in $5; do [ ! -e "$lock" ] || flock --shared "$lock" true; done
   shift $((6 + $6))
+  while [[ $1 == --* ]]; do io+=("$1=$2") && shift 2; done
   while [ $# -gt 0 ] && [ "$1" != run ]; do podman+=("$1") && shift; done
   shift
   while [[ $1 == -* ]]; do
@@ -85,6 +91,12 @@ in_container() {
   done
   if [ $# = 0 ] || [ -z "$container" ]; then
     echo "Error: the unit's ExecStart= is not a podman run with a name and an image" >&2
+  elif [ "$access" = --copy ]; then
+    if [ "$mode" = run ]; then
+      container=$name
+      "${podman[@]}" create --quiet "${options[@]}" "--name=$name" "$1" true </dev/null >/dev/null || return
+    fi
+    print "${command[@]}" "$mode" "/var/tmp/$name" "$container" "${podman[@]}"
   elif [ "$mode" = exec ]; then print "${podman[@]}" exec "${io[@]}" "$container" "${command[@]}"
   else
     if [ "$maps" ]; then

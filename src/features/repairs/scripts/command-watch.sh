@@ -58,6 +58,7 @@ for _ in {1..20}; do
 done
 rm -r "@UNITS@/$unit.d"
 end_command
+rm -rf "/var/tmp/${name:?}" # The temporary copy of cp.
 remove_container() { podman rm --force --ignore --time=0 --volumes "$name" >/dev/null; }
 # If conmon was killed, the first attempt may only bring Podman's records up to date.
 [ "$kind" != container-run ] || remove_container || remove_container

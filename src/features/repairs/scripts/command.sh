@@ -1,9 +1,13 @@
 # shellcheck shell=bash
 # Runs a command in (exec) or beside (run) a service, as a transient unit. A drop-in gives that unit the service's own lines, so
 # systemd reads the secrets, and the fence of an exclusive service covers it.
-# Arguments: MODE SERVICE NAME --pty|--pipe COUNT WORDS START_SCRIPT WATCH_SCRIPT SSH_CLIENT. WORDS are quoted for ExecStart=.
+# Arguments: USER DIRECTORY VARIABLES MODE SERVICE NAME --pty|--pipe COUNT WORDS START_SCRIPT WATCH_SCRIPT SSH_CLIENT. The first
+# three may be empty. DIRECTORY, WORDS and each line of VARIABLES are quoted for ExecStart=.
+user=$1 workdir=$2 variables=()
+[ -z "$3" ] || mapfile -t variables <<<"$3"
+shift 3
 mode=$1 unit=$2 name=$3 io=$4 count=$5 words=$6
-directory=@UNITS@/$name.service.d not_active=3
+directory=@UNITS@/$name.service.d permit=@FILES@/$unit/$name not_active=3
 export LC_ALL=C SYSTEMD_PAGER='' SYSTEMD_COLORS=0 SYSTEMD_ADJUST_TERMINAL_TITLE=0 SYSTEMD_TINT_BACKGROUND=0
 umask 022
 
@@ -57,7 +61,7 @@ inherits() {
 # Prints an ExecStartPre= that leaves the command's input and output alone.
 quiet_step() { echo "ExecStartPre=${1%%[!-]*}/bin/sh -c 'exec \"\$\$@\" </dev/null >/dev/null' sh ${1#-}"; }
 
-# Sorts the lines of the installed service into $settings, $steps, $asserts, $lease, $start and $is_container.
+# Sorts the lines of the installed service into $settings, $steps, $asserts, $lease, $start, $start_record, $is_container and $is_repair.
 read_service() {
   local whole='' section='' key continued='(^|[^\])(\\\\)*\\$'
   while IFS= read -r line; do
@@ -69,8 +73,13 @@ read_service() {
     whole='' key=${line%%[ =$'\t']*}
     case $section$line in
       "${section}["*) section=$line && [ "$line" = '[X-Container]' ] && is_container=yes ;;
+      '[Unit]AssertPathExists=@BARRIER@') is_repair=yes asserts+=("AssertPathExists=$permit") ;;
       '[Unit]Assert'*=@RUN@/*) asserts+=("$line") ;;
       '[Unit]Requisite=flotilla-lease'*) lease=${line#*=} ;;
+      # The other containers of a Compose project may be stopped too.
+      '[Service]ExecStartPre='*'.prepare.sh expect_active '* | '[Service]ExecStartPre='*'.prepare.sh await_'*) ;;
+      # This records that the data may have changed here, even if no leader sees it.
+      '[Service]ExecStartPost=-+/bin/cp @RUN@/'*) expand && start_record=${line#*=} ;;
       # These load a pinned image, and provide the volumes and files of a Compose service.
       '[Service]ExecStartPre='*'/podman.sh load' | '[Service]ExecStartPre='*'.prepare.sh '* | '[Service]ExecStartPre='*'/flotilla-pruned.sh '*)
         expand && steps+=("$(quiet_step "${line#*=}")") ;;
@@ -90,7 +99,7 @@ share_directories() {
     all=''
     for path in "${paths[@]}"; do
       path=${kind#*:}/${path%%:*} all+=:$path
-      [ "$mode" = exec ] || [ "${shown[ProtectSystem]}$root" = no ] || settings+=("BindPaths=$path")
+      [ "$mode" = exec ] || [ "${shown[ProtectSystem]}$root" = no ] || settings+=("BindPaths=-$path")
     done
     kind=${kind%:*}
     [ -z "$all" ] || settings=("Environment=${kind^^}_DIRECTORY=${all#:}" "${settings[@]}")
@@ -114,6 +123,17 @@ check_requirements() {
   done
 }
 
+# Sets $uid, $gid and $groups for the --user of a service that is no container. As in a container, an ID needs no account.
+resolve_user() {
+  local account group=${user#*:}
+  IFS=: read -r account _ uid gid _ < <(getent passwd "${user%:*}")
+  uid=${uid:-${user%:*}} gid=${gid:-$uid}
+  if [[ $user == *:* ]]; then gid=$(getent group "$group" | cut -d: -f3) gid=${gid:-$group} account=''; fi
+  [[ $uid$gid != *[!0-9]* ]] || refuse 1 "the user or group $user does not exist on $HOSTNAME" "specify an existing name, or an ID"
+  groups=$gid
+  [ -z "$account" ] || groups=$(id -G "$account")
+}
+
 # Prints the process ID of the sshd that carries this session.
 find_sshd() {
   local pid=$PPID stat
@@ -129,17 +149,22 @@ if [ "${shown[LoadState]}" != loaded ] || ! text=$(systemctl cat -- "$unit" 2>/d
   refuse 1 "$unit is not loaded on $HOSTNAME" "run flotillactl why $unit for details"
 fi
 pid=${shown[MainPID]} root=${shown[RootDirectory]}${shown[RootImage]}
+verb=$mode
+if [ "$mode $pid" = 'cp 0' ]; then mode=run; elif [ "$mode" = cp ]; then mode='exec'; fi
 [ "$mode $pid" != 'exec 0' ] ||
   refuse $not_active "$unit has no running process on $HOSTNAME" "start the unit, or use flotillactl run"
 
-settings=() steps=() asserts=() lease='' start='' is_container='' prepares=''
+settings=() steps=() asserts=() lease='' start='' start_record='' is_container='' is_repair='' prepares=''
 [ "$mode" = exec ] || [[ $pid != 0 && ${shown[DynamicUser]} != yes ]] || prepares=yes
+# systemd would give the service's directories to the other user.
+[[ ! $user || $text == *'[X-Container]'* ]] || prepares=''
 read_service "$text"
+[[ ! $is_repair || -e $permit ]] || refuse $not_active "$unit is reserved for another command" "see flotillactl why $unit"
 [ "$prepares" ] || share_directories
 [[ $is_container && ${shown[ActiveState]} == @(inactive|failed) ]] || steps=()
 for line in "${asserts[@]}"; do
   [ -e "${line#*=}" ] || refuse $not_active "$unit is stopped or leaving $HOSTNAME, so its data may not be changed there" \
-    "an exclusive unit must be started first; flotillactl why $unit shows its state"
+    "flotillactl why $unit shows its state"
 done
 # su leaves the cgroup through pam_systemd.
 [[ ! $lease || $is_container || ! $words =~ ^\"([^\"]*/)?(su|run0|systemd-run)\" ]] ||
@@ -148,28 +173,44 @@ done
 # A dynamic user is named after its unit. Another user would take over the service's directories.
 settings+=("User=${shown[User]}" "Group=${shown[Group]}")
 [ "$mode" = run ] || settings+=("Environment=CREDENTIALS_DIRECTORY=/run/credentials/$unit")
+# systemctl quotes some names.
+for key in Requires BindsTo Requisite; do shown[$key]=${shown[$key]//\"/} && shown[$key]=${shown[$key]//\\\\/\\}; done
 read -ra required <<<"${shown[Requires]} ${shown[BindsTo]} ${shown[Requisite]}"
-required=("${required[@]//\"/}") && required=("${required[@]//\\\\/\\}")
 starter="/bin/bash $directory/start.sh"
 if [ "$is_container" ]; then
   locks=$(printf '/run/%s-pause ' "${unit%.service}" "${required[@]%.service}")
-  command="$starter $mode $name $io $pid '${locks//\\/\\\\}' $count $words ${start#"${start%%[!-+!]*}"}"
+  overrides="${user:+--user $user} ${workdir:+--workdir $workdir} ${variables[*]/#/--env }" access=$io
+  [ "$verb" != cp ] || access=--copy
+  command="$starter $mode $name $access $pid '${locks//\\/\\\\}' $count $words $overrides ${start#"${start%%[!-+!]*}"}"
   # conmon stays as long as the process in the container, which watch.sh finds through it.
   if [ "$mode" = exec ]; then settings+=(ExitType=cgroup); else settings+=(Delegate=yes); fi
-elif [ "$mode" = exec ]; then command="+$starter enter $pid $words"
-elif [ "$root" ]; then command=$words
-else command="/usr/bin/env -- $words"; fi
+else
+  [ -z "$user" ] || resolve_user
+  # Unlike Environment=, this overrides the service's files of variables. Its own root directory may lack the program.
+  [[ ! $workdir${variables[*]} && ($mode == exec || $root) ]] || words="/usr/bin/env ${workdir:+--chdir $workdir} -- ${variables[*]} $words"
+  if [ "$mode" = exec ]; then command="+$starter enter $pid '${user:+$uid $gid $groups}' $words"
+  else
+    command=$words
+    [ -z "$workdir" ] || settings+=(WorkingDirectory=/)
+    [ -z "$user" ] || settings+=(DynamicUser=no "User=$uid" "Group=$gid" SupplementaryGroups=)
+  fi
+fi
 
 # The stop of an exclusive service is a proof only if it waits for the command. A process in a container ends with the container.
 order=("StopPropagatedFrom=$unit")
 if [ "$lease" ]; then
   order+=("Requisite=$lease" "After=$lease" "StopPropagatedFrom=${required[*]}")
-  if [ "$mode $is_container" != 'exec yes' ]; then
+  if [ "$verb $is_container" != 'exec yes' ]; then
     order+=("After=$unit ${required[*]}")
     [ "${shown[ActiveState]}" != activating ] || [ -z "${shown[Job]}" ] || echo "Waiting for $unit to finish starting" >&2
   fi
 fi
-[ "$pid" != 0 ] || check_requirements "${required[@]}"
+if [ "$is_repair" ]; then
+  # The leader has opened the gates of the requirements. The lease target is only a requisite, and must not be started.
+  order+=("Requires=${shown[Requires]} ${shown[BindsTo]}" "Requisite=${shown[Requisite]}" "After=$unit ${required[*]}")
+  [ -z "$start_record" ] || steps+=("ExecStartPre=$start_record")
+elif [ "$pid" = 0 ]; then check_requirements "${required[@]}"
+fi
 
 mkdir "$directory" || exit
 printf %s "$7" >"$directory/start.sh"
@@ -186,17 +227,24 @@ systemd-run --quiet --collect --unit="$name-watch" --description="Connection of 
 
 # A command of another user could not open /dev/stdout otherwise.
 for fd in 0 1 2; do [[ $(readlink /proc/$$/fd/$fd) != pipe:* ]] || chmod 666 /proc/$$/fd/$fd; done
-systemd-run --quiet --collect --wait "$io" --service-type=exec --unit="$name" --description="flotillactl $mode $unit" /bin/false
+systemd-run --quiet --collect --wait "$io" --service-type=exec --unit="$name" --description="flotillactl $verb $unit" /bin/false
 
 # systemd-run reports success for a command that SIGTERM has ended.
 show "$name.service" ActiveState,ExecMainCode,ExecMainStatus
 status=${shown[ExecMainStatus]}
 case ${shown[ExecMainCode]} in
-  1) exit "$status" ;;
+  1)
+    # systemd reports this failure only to the journal.
+    [[ ! $user || $status != 200 ]] || echo "Hint: if $user cannot enter the working directory of $unit, choose another with -w" >&2
+    exit "$status"
+    ;;
   2 | 3)
-    [ "$status" != 9 ] || echo "Error: the command was killed, for example because $unit stopped" >&2
+    [ "$status" != 9 ] || echo "Error: the command was killed, for example because $unit stopped or crashed" >&2
     exit $((128 + status))
     ;;
 esac
 [[ ${shown[ActiveState]} == @(inactive|failed) ]] || exit 130 # The user has detached from the terminal.
+for other in "${required[@]}"; do
+  ! systemctl -q is-failed -- "$other" || refuse 1 "$unit requires $other, which has failed" "see flotillactl journal $other"
+done
 refuse 1 "the command could not be started on $HOSTNAME" "see flotillactl ssh $unit journalctl -u $name"

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { unitCommandLine } from "../../../../src/features/containers/scripts/command.ts";
+import { unitCommandLine } from "../../../../src/features/repairs/scripts/command.ts";
 import { shellScript } from "../../../../src/util/shell-script.ts";
 
 test("systemd expands nothing in the words of a command", () => {
@@ -41,7 +41,7 @@ writeFileSync(
 );
 
 const starter = (mode: string, io: string, execStart: string, pid = "0", locks = "") => [
-  ...["--norc", "-c", shellScript("features/containers/scripts/command-start.sh"), "start"],
+  ...["--norc", "-c", shellScript("features/repairs/scripts/command-start.sh"), "start"],
   ...[mode, "new", io, pid, locks, "2", "ls", "-l", podman, ...execStart.split(" ")],
 ];
 

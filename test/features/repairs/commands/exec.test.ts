@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { UnitView } from "../../../../src/api/contract/unit.ts";
-import { machineFor } from "../../../../src/features/containers/commands/exec.ts";
+import { machineFor } from "../../../../src/features/repairs/commands/remote.ts";
 import { FakeCluster, machines } from "../../../cli/fake-cluster.ts";
 import { buildClient, runClient } from "../../../cli/flotillactl.ts";
 import { sshServer } from "../../../cli/ssh-server.ts";
@@ -45,6 +45,30 @@ test("every word after the unit reaches the machine, and a login that runs nothi
     assert.is(exitCode, 4);
   }
 });
+
+test("the options of Compose reach the machine, also in a group of flags", async () => {
+  for (const mode of ["exec", "run"]) {
+    await ctl(mode, "--rm", "-itu", "git", "-eA=b", "-e", "UNSET", "-w", "/x", "blog-db", "ls", "-u");
+    assert.match(server.commands.pop() ?? "", / git \S*"\/x"\S* \S*"A=b"\S* \w+ blog-db.service .*"ls" "-u"/);
+  }
+});
+
+for (const [line, message] of Object.entries({
+  "run -w x blog-db ls": "an absolute path",
+  "run -u a:b:c blog-db ls": "USER or USER:GROUP",
+  "run -e =x blog-db ls": "NAME=VALUE",
+  "cp a ./b:c": "exactly one",
+  "cp a:/b c:/d": "exactly one",
+  "cp blog-db: .": "has no path",
+  "cp --from yesterday blog-db:/a .": "snapshot ID",
+  "cp --from latest a blog-db:/a": "only copies out",
+  "cp /no/such blog-db:/a": "no such file",
+  "cp blog-db:/a /no/such": "/no does not exist",
+}))
+  test(`${line} is refused before any login`, async () => {
+    assert.match((await ctl(...line.split(" "))).stderr, message);
+    assert.equal(server.commands, []);
+  });
 
 test("a missing command or a misplaced option is refused before any login", async () => {
   assert.match((await ctl("exec", "blog-db")).stderr, "no command given");

@@ -1,0 +1,101 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { chmodSync, lstatSync, mkdtempSync, readdirSync, renameSync, rmSync, statSync } from "node:fs";
+import { basename, dirname, join, sep } from "node:path";
+import type { Readable, Writable } from "node:stream";
+import { text } from "node:stream/consumers";
+import { onExit } from "../../../cli/exit.ts";
+import { describeError, FlotillaError } from "../../../util/error.ts";
+
+/** A process that reads or writes an archive. */
+export interface Archiver {
+  readonly stdin: Writable;
+  readonly stdout: Readable;
+  /** Rejects if the process fails. */
+  readonly ended: Promise<void>;
+  stop(): void;
+}
+
+export const copyError = (message: string): FlotillaError => new FlotillaError("copy-failed", message);
+
+const isDirectory = (path: string, stat = lstatSync): boolean =>
+  stat(path, { throwIfNoEntry: false })?.isDirectory() === true;
+
+function startTar(...args: string[]): Archiver {
+  // macOS would add a file with the attributes of each file, and the user's options could permit absolute paths.
+  const child = spawn("tar", ["-f", "-", ...args], {
+    env: { ...process.env, COPYFILE_DISABLE: "1", TAR_OPTIONS: "" },
+  });
+  const stop = (): void => void child.kill();
+  onExit(stop);
+  const ended = Promise.all([once(child, "close"), text(child.stderr)]).then(
+    ([[code], errors]) =>
+      code === 0 ? undefined : Promise.reject(copyError(errors.trim() || "tar was interrupted")),
+    (error) => Promise.reject(copyError(`cannot run tar on this computer: ${describeError(error)}`)),
+  );
+  return { stdin: child.stdin, stdout: child.stdout, ended, stop };
+}
+
+const sizeOf = (path: string): number =>
+  isDirectory(path)
+    ? readdirSync(path).reduce((sum, name) => sum + sizeOf(join(path, name)), 0)
+    : lstatSync(path).size;
+
+export interface LocalSource {
+  /** `.` for the contents of a directory. */
+  readonly name: string;
+  readonly kind: "file" | "directory";
+  readonly bytes: number;
+  pack(): Archiver;
+}
+
+export function openSource(path: string): LocalSource {
+  if (!lstatSync(path, { throwIfNoEntry: false })) throw copyError("no such file or directory");
+  const [name, bytes] = [basename(path) === ".." ? "." : basename(path), sizeOf(path)];
+  return isDirectory(path)
+    ? { name, bytes, kind: "directory", pack: () => startTar("-c", "-C", path, ".") }
+    : { name, bytes, kind: "file", pack: () => startTar("-c", "-C", dirname(path), `./${name}`) };
+}
+
+/**
+ * Stores the archive that `receive` writes at `path`, or as its entry `name` if that is a directory. A service chooses the names
+ * and links in the archive, so it is unpacked in an empty directory, which tar does not leave, and then moved without following links.
+ */
+export async function storeArchive(
+  path: string,
+  name: string,
+  receive: (unpack: () => Archiver) => Promise<void>,
+): Promise<void> {
+  const isInside = isDirectory(path, statSync);
+  const parent = isInside ? path : dirname(path);
+  if (!isDirectory(parent, statSync)) throw copyError(`the directory ${parent} does not exist`);
+  const scratch = mkdtempSync(join(parent, ".flotilla-cp-"));
+  try {
+    await receive(() => startTar("-x", "--no-same-owner", "--no-same-permissions", "-C", scratch));
+    makeWritable(scratch);
+    const [top, ...others] = readdirSync(scratch).map((entry) => join(scratch, entry));
+    if (top === undefined || others.length > 0)
+      throw copyError("the machine did not send one file or directory");
+    if (!isInside && path.endsWith(sep) && !isDirectory(top)) throw copyError(`${path} is not a directory`);
+    for (const [from, to] of renamesFor(top, isInside ? path + sep + name : path)) renameSync(from, to);
+  } finally {
+    makeWritable(scratch);
+    rmSync(scratch, { recursive: true });
+  }
+}
+
+/** A read-only directory can be neither moved nor emptied. */
+function makeWritable(directory: string): void {
+  chmodSync(directory, lstatSync(directory).mode | 0o700);
+  for (const entry of readdirSync(directory, { withFileTypes: true }))
+    if (entry.isDirectory()) makeWritable(join(directory, entry.name));
+}
+
+/** The renames that merge `from` into `to`. A conflict is thus found before the first change. */
+function renamesFor(from: string, to: string): [from: string, to: string][] {
+  const existing = lstatSync(to, { throwIfNoEntry: false });
+  if (existing && existing.isDirectory() !== isDirectory(from))
+    throw copyError(`${to} exists, and is ${existing.isDirectory() ? "" : "not "}a directory`);
+  if (!existing?.isDirectory()) return [[from, to]];
+  return readdirSync(from).flatMap((name) => renamesFor(join(from, name), to + sep + name));
+}

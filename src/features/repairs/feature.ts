@@ -1,0 +1,45 @@
+import { guardAfterOperand } from "../../cli/arguments/command-line.ts";
+import type { Feature } from "../../core/feature.ts";
+
+/** Commands and file transfers in a service, beside it, or in its place while it is down. */
+export const repairs: Feature = {
+  name: "repairs",
+  state: () => import("./state.ts"),
+  decisions: () => import("./decisions/hooks.ts"),
+  scripts: () => import("./scripts/hooks.ts"),
+  controller: () => import("./controller.ts"),
+  routes: () => import("./routes.ts"),
+  commands: [
+    {
+      name: "exec",
+      group: "monitoring",
+      before: "ssh",
+      summary: "run a command in a running service or container",
+      examples: ["web sh", "db pg_dump -Fc shop > shop.dump", "--machine m2 agent.service ls -l"],
+      needsFullName: true,
+      guard: guardAfterOperand,
+      load: () => import("./commands/exec.ts"),
+    },
+    {
+      name: "run",
+      group: "monitoring",
+      before: "ssh",
+      summary: "run a command with a service's user, environment and secrets",
+      examples: ["web@1 ./manage.py migrate --no-input", "-u root shop-db rm /data/lock"],
+      guard: guardAfterOperand,
+      load: () => import("./commands/exec.ts"),
+    },
+    {
+      name: "cp",
+      group: "monitoring",
+      before: "ssh",
+      summary: "copy files into or out of a service, or out of a snapshot",
+      examples: [
+        "logo.png shop-web:/uploads",
+        "--from latest shop-web:/uploads/logo.png .",
+        "--from set-aside shop:/ lost",
+      ],
+      load: () => import("./commands/cp.ts"),
+    },
+  ],
+};

@@ -1,0 +1,25 @@
+import { shellScript } from "../../../util/shell-script.ts";
+import { programText } from "../../datasets/scripts/program.ts";
+
+/** The exit status of a machine that does not have the snapshot. */
+export const NO_SNAPSHOT = 44;
+const RESTIC_S_MAX = 86_400;
+
+const functions = (): string => shellScript("features/repairs/scripts/copy.sh", { NO_SNAPSHOT });
+
+/** The command line that calls a function of copy.sh. */
+export const copyCommand = (...call: string[]): string[] => [
+  "/bin/sh",
+  "-ec",
+  `${functions()}"$@"`,
+  "cp",
+  ...call,
+];
+
+/** The command line that sends a path of a snapshot in the repository of the backup unit `by`. */
+export const resticCopyCommand = (by: string, snapshot: string, path: string): string[] => [
+  ...["sh", "-ec", programText("request"), "cp"],
+  ...["in_unit", by, String(RESTIC_S_MAX), functions() + programText("store"), "-p PrivateTmp=yes", ""],
+  // systemd expands variables in arguments.
+  ...["send_restic", snapshot, path.replaceAll("$", "$$$$")],
+];
