@@ -3,6 +3,7 @@ import { attacksOnClaims } from "./attacks-on-claims.ts";
 import { attacksOnFence } from "./attacks-on-fence.ts";
 import { attacksOnLease } from "./attacks-on-lease.ts";
 import { attacksOnMounts } from "./attacks-on-mounts.ts";
+import { attacksOnRepairs } from "./attacks-on-repairs.ts";
 import { attacksOnSetups } from "./attacks-on-setups.ts";
 
 export const attacks: readonly Attack[] = [
@@ -11,4 +12,5 @@ export const attacks: readonly Attack[] = [
   ...attacksOnMounts,
   ...attacksOnSetups,
   ...attacksOnClaims,
+  ...attacksOnRepairs,
 ];

@@ -19,6 +19,7 @@ import { powerCuts } from "./steps/power.ts";
 import { rebuild } from "./steps/rebuild.ts";
 import { recovery } from "./steps/recovery.ts";
 import { releases } from "./steps/releases.ts";
+import { offlineRepair } from "./steps/repairs.ts";
 import { replication } from "./steps/replication.ts";
 import { siteReleases } from "./steps/sites.ts";
 import { slowness } from "./steps/slowness.ts";
@@ -45,6 +46,7 @@ const operation = [
   ...powerCuts,
   ...slowness,
   rebuild,
+  offlineRepair,
 ];
 
 export const steps = [...operation, ...administration, ...siteReleases];

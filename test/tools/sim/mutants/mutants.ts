@@ -2,6 +2,7 @@ import { delayMutants } from "./delays.ts";
 import { leaseMutants } from "./lease.ts";
 import { memberMutants } from "./members.ts";
 import type { Mutant } from "./mutant.ts";
+import { repairMutants } from "./repairs.ts";
 import { replicaSetMutants } from "./replica-sets.ts";
 import { rolloutMutants } from "./rollouts.ts";
 import { stateMutants } from "./state.ts";
@@ -17,5 +18,6 @@ export const mutants: Readonly<Record<string, Mutant>> = {
   ...replicaSetMutants,
   ...memberMutants,
   ...rolloutMutants,
+  ...repairMutants,
   ...syncVolumeMutants,
 };

@@ -3,6 +3,7 @@ import { delayScripts } from "../scripts/delays.ts";
 import { fencingScripts } from "../scripts/fencing.ts";
 import { newLeaderScripts } from "../scripts/new-leader.ts";
 import { recoveryScripts } from "../scripts/recovery.ts";
+import { repair } from "../scripts/repair.ts";
 import { replicaSetScripts } from "../scripts/replica-sets.ts";
 import { rolledBackScripts } from "../scripts/rolled-back.ts";
 import { rollouts } from "../scripts/rollouts.ts";
@@ -45,6 +46,7 @@ export const themes = {
   sync: syncVolume,
   careless,
   rollouts,
+  repair,
   ...delayScripts,
   ...fencingScripts,
   ...recoveryScripts,
