@@ -8,6 +8,7 @@ import {
 import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";
 import { projectOf } from "../../features/containers/options/compose.ts";
 import type { BackupView } from "../../features/datasets/routes/backup-view.ts";
+import { frozenDiskProblem } from "../../features/datasets/routes/frozen-disks.ts";
 import { poolProblem } from "../../features/datasets/routes/pool.ts";
 import { syncVolumeProblems } from "../../features/datasets/routes/volume-problems.ts";
 import { walArchiveProblems } from "../../features/datasets/routes/wal-archives.ts";
@@ -259,7 +260,7 @@ export function findProblems(cluster: ClusterView, nowMs: number = Date.now()): 
     ...leaseProblems(machines),
     ...machines.flatMap((machine) => [...machineProblems(machine)]),
     ...machines.flatMap((machine) => loginProblem(machine, members) ?? []),
-    ...machines.flatMap((machine) => poolProblem(machine) ?? []),
+    ...machines.flatMap((machine) => frozenDiskProblem(machine) ?? poolProblem(machine) ?? []),
     ...replicationProblems(cluster.units),
     ...escapeProblems(cluster.units),
     ...cluster.units.flatMap(({ name, syncVolume }) => [...syncVolumeProblems(name, syncVolume)]),
