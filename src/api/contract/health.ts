@@ -9,6 +9,7 @@ import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts"
 import { projectOf } from "../../features/containers/options/compose.ts";
 import type { BackupView } from "../../features/datasets/routes/backup-view.ts";
 import { frozenDiskProblem } from "../../features/datasets/routes/frozen-disks.ts";
+import { lostWritesProblems } from "../../features/datasets/routes/lost-writes.ts";
 import { poolProblem } from "../../features/datasets/routes/pool.ts";
 import { syncVolumeProblems } from "../../features/datasets/routes/volume-problems.ts";
 import { walArchiveProblems } from "../../features/datasets/routes/wal-archives.ts";
@@ -129,6 +130,7 @@ export function* dataProblems(
   hasBackupUnit: boolean,
 ): Generator<Problem> {
   const { name: unit, backup, undone, unprotected } = view;
+  const snapshot = backup?.copiedTo ? "copy" : "backup";
   // A stop can interrupt a backup, and no later one would end that failure.
   const isStopped = !isLaunched(view) && !view.observed.some(isRunning);
   if (backup?.failingSince && !isStopped) {
@@ -142,13 +144,13 @@ export function* dataProblems(
     });
   }
   if (backup?.isLate)
-    yield problem("backup-late", "has no recent backup", { unit, since: backup.at ?? undefined });
+    yield problem("backup-late", `has no recent ${snapshot}`, { unit, since: backup.at ?? undefined });
   else if (unprotected !== undefined && canFailOver && isLaunched(view))
     yield problem("data-unprotected", "would lose its data in a failover", { unit, detail: unprotected });
   else if (hasBackupUnit && !backup?.at && isLaunched(view))
-    yield problem("backup-missing", "has no backup yet", { unit });
+    yield problem("backup-missing", `has no ${snapshot} yet`, { unit });
   if (backup?.problem)
-    yield problem("backup-invalid", "has a backup that failed verification", {
+    yield problem("backup-invalid", `has a ${snapshot} that failed verification`, {
       unit,
       detail: backup.problem,
     });
@@ -264,6 +266,7 @@ export function findProblems(cluster: ClusterView, nowMs: number = Date.now()): 
     ...replicationProblems(cluster.units),
     ...escapeProblems(cluster.units),
     ...cluster.units.flatMap(({ name, syncVolume }) => [...syncVolumeProblems(name, syncVolume)]),
+    ...cluster.units.flatMap(lostWritesProblems),
     ...walArchiveProblems(cluster.units),
     ...members.flatMap((member) => certificateProblem(member, nowMs) ?? []),
     ...unitProblems(cluster),
