@@ -39,9 +39,10 @@ const redundancyKinds: readonly ProblemKind[] = [
   "replication-degraded",
   "volume-degraded",
 ];
-/** Successful starts, moves and reboots pass through these states. */
+/** Successful starts, moves, rollbacks and reboots pass through these states. */
 const transientKinds: readonly ProblemKind[] = [
   ...redundancyKinds,
+  "rollback-unfinished",
   "primary-missing",
   "writes-blocked",
   "unit-unplaced",
