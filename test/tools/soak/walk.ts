@@ -11,6 +11,7 @@ import type { Plan } from "./plan.ts";
 import type { Violation } from "./rules.ts";
 import { DB, isReplicated } from "./setup.ts";
 import { closeSite, openSite, type Site, type SiteOptions } from "./site.ts";
+import { rebuild } from "./steps/rebuild.ts";
 import { startTraffic } from "./traffic.ts";
 
 /** The results of all walks so far. */
@@ -49,9 +50,6 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
     print(`FAIL ${rule}: ${message}\n     repeat: ${options.replay(Math.max(number, 1))}`);
   };
   const site = await openSite(setup, { ...options, note, report });
-  const reportFalseAlerts = () => {
-    for (const problem of site.alerts.falseAlerts()) report("false_reports", problem);
-  };
   let load: Load | undefined;
   try {
     await deploy(site);
@@ -74,13 +72,11 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
       await judge(site, step.expectation?.(setup));
       if (!isPlanned(step.name) || hadDefect || site.operator.failures() > failures)
         site.alerts.excuse(began, Date.now());
-      reportFalseAlerts();
+      // A rebuilt cluster knows nothing of the notifications that were due.
+      await judgeAlerts(site, !next || next.step === rebuild);
       const seconds = Math.round((Date.now() - began) / 1000);
       print(`step ${number}: ${step.name}, ${seconds} s, database on ${site.database.primary().name}`);
     }
-    const silence = await persisting(3 * site.patienceS, async () => site.alerts.missing());
-    if (silence) report("false_reports", silence);
-    reportFalseAlerts();
     await load?.check();
     if (setup.engine === "sqlite" && site.checkedSnapshots === 0)
       throw new Error("the judge has found no snapshot to check");
@@ -94,6 +90,12 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
     load?.stop();
     await closeSite(site);
   }
+}
+
+async function judgeAlerts({ alerts, patienceS, report }: Site, isLastChance: boolean) {
+  const silence = isLastChance && (await persisting(3 * patienceS, async () => alerts.missing()));
+  if (silence) report("false_reports", silence);
+  for (const problem of alerts.falseAlerts()) report("false_reports", problem);
 }
 
 async function diagnose({ operator, setup }: Site, print: Log["print"]) {
