@@ -6,8 +6,8 @@ export const storageMutants: Readonly<Record<string, Mutant>> = {
     "sharing",
     edit("nothing is placed before its storage is compared", violations.wrongStorage, [
       "features/volumes/decisions.ts",
-      "if (what === undefined) return undefined;",
-      "if (what !== null) return undefined;",
+      "if (what === undefined) return awaitedCreation(view, units);",
+      "if (what !== null) return awaitedCreation(view, units);",
     ]),
   ),
   "mark-not-asserted": ofScene(
