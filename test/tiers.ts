@@ -32,7 +32,7 @@ export const linuxClientFiles = inFolder("test/cli", "machine-names shells socke
  */
 export const ciRigFiles = inFolder(
   "test/e2e",
-  `failover/fencing failover/outage storage/replica-set
+  `failover/fencing failover/outage storage/replica-set power/compose
   cluster/bootstrap backups/declared-backup cluster/upgrade-released storage/volumes units/health
   cluster/restore cluster/reboots failover/address cluster/security units/dns
   cluster/monitoring units/ready machine/machine failover/lease
