@@ -10,6 +10,8 @@ connections=0 sessions=0 channels=0 processes=0
 for pid in "${!names[@]}"; do
   cgroups=
   { read -r -d '' cgroups <"/proc/$pid/cgroup"; } 2>/dev/null
+  # A failover may add the guards of a delay class, so only what they start is counted.
+  [[ $cgroups == */flotilla-guard@* && ${parents[$pid]} == 1 ]] && continue
   [[ $cgroups =~ /(ssh\.service|session-|flotilla-guard@|flotillad\.service) ]] && ((++processes))
   [[ ${names[${parents[$pid]}]} == sshd* ]] || continue
   if [[ ${names[$pid]} == sshd* ]]; then

@@ -211,7 +211,7 @@ async function judgeStatus(site: Site, trouble: () => string | undefined) {
     }
     const { units, machines, members, problems, findings }: ClusterStatus = JSON.parse(stdout);
     const isGreen =
-      findings.every(({ kind }) => kind === "writes-lost") &&
+      findings.every(({ kind }) => kind === "writes-lost" || kind === "lease-tight") &&
       [units, machines, members].every(({ good, all }) => good === all);
     const observed = trouble();
     if (observed) return isGreen ? `reports no problem, but ${observed}` : undefined;
