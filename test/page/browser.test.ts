@@ -75,7 +75,7 @@ test("it shows a project with its copy, and its outage during a move", async () 
   const container = (name: string) =>
     `${part}X-ComposeService=${name}\nRequires=shop.service\n[X-Flotilla]\n`;
   await cluster.start({
-    "shop.service": `${part}[X-Flotilla]\nData=/var/lib/shop\nDataStandby=btrfs\n`,
+    "shop.service": `${part}[X-Flotilla]\nData=/var/lib/shop\nDataStandby=btrfs\nFailoverDelay=0\n`,
     "shop-db.service": container("db"),
     "shop-web.service": `${container("web")}Port=http:8080\nRoute=shop.example.org\n`,
   });
@@ -98,6 +98,25 @@ test("it shows a project with its copy, and its outage during a move", async () 
   await moved;
   await browser.until(`!${shows("Project shop is moving")} && ${project}.includes("${place(to)}")`, 60_000);
   assert.is.not(await browser.run(h1), "Outage during a move");
+});
+
+test("it shows lost writes with the command that reads them, also after a reload", async () => {
+  const { backups, newestData } = cluster.replica.state;
+  const from = cluster.home("shop.service") ?? "";
+  await browser.until(`/Latest copy\\s.+ ago/.test(document.querySelector(".project").innerText)`, 60_000);
+  assert.is(backups.get("shop.service")?.machine, from);
+  for (const { link } of Object.values(cluster.machines)) link.markData = async () => "restored";
+  const back = cluster.cutOff(from);
+  await browser.until(shows("with lost writes"), 120_000);
+  await browser.open(await cluster.addressFor("read"));
+  const card = await browser.until(`document.querySelector(".loss")?.innerText`);
+  assert.match(card, /^shop lost up to \d+ s of writes/);
+  assert.match(
+    card,
+    `flotillactl cp --from ${from}:${newestData.get("shop.service")?.paths?.directory} shop:/ ./shop-lost`,
+  );
+  back().link.authorizeReplication = async () => {};
+  await browser.until(shows("To read them:"), 20_000);
 });
 
 test("who may only read sees no way to change anything, and who may more is asked first", async () => {
@@ -140,6 +159,14 @@ test("it fits a telephone, and everybody can read it", async () => {
     }
   }
   assert.equal(browser.complaints, []);
+});
+
+test("lost writes are no longer shown when their directory is gone", async () => {
+  await browser.run(`location.hash = "#/overview"`);
+  await browser.until(shows("shop lost"));
+  const [{ stay }] = cluster.replica.state.newestData.get("shop.service").lostWrites;
+  await cluster.leader.propose({ kind: "lost-writes-located", unit: "shop.service", stay, path: null });
+  await browser.until(`!${shows("shop lost")}`);
 });
 
 test("without the key of its address nobody gets anything", async () => {

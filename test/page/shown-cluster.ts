@@ -60,7 +60,7 @@ export async function showCluster(machines: number): Promise<ShownCluster> {
     addressFor: async (role) => {
       const secret = randomUUID();
       const sha256 = createHash("sha256").update(secret).digest("hex");
-      await cluster.ask("POST", "/v1/tokens", { body: { name: role, role, sha256 } });
+      await cluster.ask("POST", "/v1/tokens", { body: { name: `${role}-${servers.length}`, role, sha256 } });
       const connection = { endpoint: { kind: "unix", path: cluster.socket }, clock: systemClock } as const;
       const server = await servePage(connection, 0, async () => secret);
       servers.push(server);

@@ -39,6 +39,28 @@ test("ready, cluster status and diff name the project and its services", async (
   );
 });
 
+test("apply says once that data have no backup", async ({ write, run, cluster }) => {
+  for (const { link } of Object.values(cluster.machines))
+    link.lookAhead = async (_mounts, _units, questions = []) => ({
+      answers: new Map(questions.map((question) => [question, "found"])),
+    });
+  const notesOf = async (directory, files) => {
+    write(files);
+    return (await run(0, `apply ${directory}`)).match(/\S+ has no backup: .*/g)?.join() ?? "";
+  };
+  const withVolume = (more) => shop(`volumes: ["data:/data"], ${more}`, "volumes: { data: {} }");
+  assert.is(await notesOf("shop", shop()), "");
+  assert.match(await notesOf("shop", withVolume("")), /^shop has no backup[^,]+x-flotilla.backup$/);
+  assert.is(await notesOf("shop", withVolume("user: '1'")), "");
+  const plain = (name, lines) => ({
+    "units/restic.env": "RESTIC_PASSWORD=secret\n",
+    [`units/${name}.service`]: `[Service]\nExecStart=/bin/x\n[X-Flotilla]\nData=/var/lib/${name}\nDataStandby=yes\n${lines}`,
+  });
+  assert.is(await notesOf("units", plain("a", "DataBackup=/srv/backups\n")), "");
+  assert.match(await notesOf("units", plain("b", "")), /^b.service has no backup[^,]+DataBackup=$/);
+  assert.is(await notesOf("units", plain("b", "DataInterval=30s\n")), "");
+});
+
 test("the name of a service suggests its unit", async ({ write, run }) => {
   write(shop());
   await run(0, "apply shop");
