@@ -66,6 +66,9 @@ reboot   POST   /v1/steady-state
 read     GET    /v1/ready
 operate  POST   /v1/backups
 operate  POST   /v1/backups/into
+operate  POST   /v1/repairs
+operate  POST   /v1/repairs/end
+operate  GET    /v1/units/:name/saved-path
 operate  GET    /v1/datasets
 operate  POST   /v1/datasets/:name/accept-loss
 operate  POST   /v1/datasets/:name/import
