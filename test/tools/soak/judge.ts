@@ -5,6 +5,7 @@ import type { ReadyAnswer } from "../../../src/features/readiness/routes.ts";
 import { sqlOn } from "../../e2e/fixtures/replica-set.ts";
 import type { Machine } from "../rig/rig.ts";
 import { askProxy, askReplica, lastTickMs, proxyHosts } from "./clients.ts";
+import { judgeDiagnosis } from "./diagnosis-reports.ts";
 import { persisting } from "./persisting.ts";
 import { judgeBlockedCommits, judgeReports } from "./replica-reports.ts";
 import { type Ack, type Consent, judgeLoss, LAG_S } from "./rules.ts";
@@ -154,6 +155,7 @@ export async function judge(site: Site, expectation: Expectation = {}) {
     return otherOutage ?? (absent && `${absent.name} is unreachable`);
   });
   for (const { rule, message, count } of site.traffic?.takeViolations() ?? []) report(rule, message, count);
+  if (!databaseOutage) await judgeDiagnosis(site);
   if (site.traffic && !databaseOutage) await judgeSiteReports(site, otherOutage, absent);
   const outage = (mayWait ? undefined : databaseOutage) ?? otherOutage;
   if (outage) throw new Stuck(`${outage} after ${patienceS} s`);
