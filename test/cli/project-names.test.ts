@@ -1,7 +1,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { wholeProgram } from "../../src/cli/command.ts";
+import { chooseTarget } from "../../src/cli/commands/ssh.ts";
 import { buildClient, runClient } from "./flotillactl.ts";
-import { crash, startProjects } from "./projects.ts";
+import { crash, m1, startProjects } from "./projects.ts";
 
 const client = await buildClient();
 let cluster: Awaited<ReturnType<typeof startProjects>>;
@@ -49,12 +51,18 @@ const forOwnUnit = {
   "backup init": "shop",
   "backup list": "shop",
   "backup verify": "shop",
+  "backup restore": "--yes shop",
+  rollback: "--data shop",
+  "data accept-loss": "shop",
+  "data import": "shop",
+  "data forget": "shop",
+  "data delete": "shop",
 };
 
 for (const [command, rest] of Object.entries(forOwnUnit))
   test(`${command} takes a project's name for its group and data`, async () => {
     const { stderr } = await ctl(`${command} ${rest}`);
-    const changes = cluster.calls.filter((call) => call.startsWith("POST"));
+    const changes = cluster.calls.filter((call) => /^(POST|GET \/v1\/datasets)/.test(call));
     assert.match(changes.join("\n"), "shop.service", stderr);
   });
 
@@ -66,6 +74,58 @@ test("rollout cancel ends every rollout of the project", async () => {
   cluster.routes.set("GET /v1/rollouts", () => ({ rollouts }));
   const { stdout, stderr } = await ctl("rollout cancel --no-block shop");
   assert.equal(stdout.match(/shop\S+/g), ["shop-web@.service", "shop-db.service"], stderr);
+});
+
+test("data list shows the project's dataset", async () => {
+  const datasets = ["shop", "shop-two"].map((name) => ({
+    name: `${name}.service`,
+    directories: [{ machine: m1 }],
+  }));
+  cluster.routes.set("GET /v1/datasets", () => ({ datasets }));
+  assert.equal((await ctl("data list --json shop")).stdout.match(/shop[\w.-]*/g), ["shop.service"]);
+});
+
+test("ssh goes to the project's machine", () => {
+  assert.is(chooseTarget({ either: "shop" }, cluster.machines, [...cluster.units.values()]).id, m1.id);
+});
+
+const forOneContainer = { exec: "shop true", run: "shop true", cp: "shop:/file ." };
+
+for (const [command, rest] of Object.entries(forOneContainer))
+  test(`${command} takes a project's name for its only container`, async () => {
+    assert.match(
+      (await ctl(`${command} ${rest}`)).stderr,
+      "specify one of shop-db, shop-migrate, shop-web@1",
+    );
+    await ctl("unload shop-two");
+    assert.match((await ctl(`${command} ${rest.replace("shop", "shop-two")}`)).stderr, "shop-two-app");
+  });
+
+/** These concern files, templates, replica sets and handwritten backup units. */
+const notForProjects = { submit: "shop", scale: "shop 2", switchover: "shop", "backup upgrade": "shop" };
+
+for (const [command, rest] of Object.entries(notForProjects))
+  test(`${command} leaves a project as it is`, async () => {
+    const before = JSON.stringify([...cluster.units]);
+    await ctl(`${command} ${rest}`);
+    assert.is(JSON.stringify([...cluster.units]), before);
+  });
+
+test("every command that takes a unit is covered", async () => {
+  const walk = (command, path) => [
+    ...([...command.registeredArguments, ...command.options].some((one) => one.name() === "unit")
+      ? [path.join(" ")]
+      : []),
+    ...command.commands.flatMap((child) => walk(child, [...path, child.name()])),
+  ];
+  const covered = [
+    ...Object.keys({ ...forAllContainers, ...forOwnUnit, ...forOneContainer, ...notForProjects }),
+    ...["rollout cancel", "data list", "ssh"],
+  ];
+  assert.equal(
+    walk(await wholeProgram(), []).filter((name) => !covered.includes(name)),
+    [],
+  );
 });
 
 test("status fails for a container that is between two crashes, but not for a completed job", async () => {
