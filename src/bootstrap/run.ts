@@ -60,9 +60,13 @@ export function createReport(say: (line: string) => void, width: number): Report
   };
 }
 
+const isTimeout = (error: unknown): boolean => error instanceof FlotillaError && error.code === "timeout";
+const timeoutHint = "if the machine is slow, run the command again with a longer --ssh-timeout";
+
 export const problemOfError = (error: unknown): MachineProblem => ({
   message: describeError(error),
-  hint: error instanceof FlotillaError ? error.hint : undefined,
+  hint:
+    (error instanceof FlotillaError ? error.hint : undefined) ?? (isTimeout(error) ? timeoutHint : undefined),
 });
 
 /** Keys that --rotate replaces although they are still valid. `ca` includes the certificates. */
@@ -138,6 +142,23 @@ export async function forEachMachine<Item extends { readonly machine: { readonly
     }),
   );
   return (await Promise.all(results)).flat();
+}
+
+const ATTEMPTS_MAX = 3;
+
+/** For steps that are safe to repeat. The connection is still alive after such a timeout, so the machine is probably only slow. */
+export async function retryOnTimeout<Result>(
+  { signal }: Pick<Run, "signal">,
+  step: () => Promise<Result>,
+): Promise<Result> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await step();
+    } catch (error) {
+      if (!isTimeout(error) || attempt === ATTEMPTS_MAX) throw error;
+      signal.throwIfAborted();
+    }
+  }
 }
 
 const pollMs = 250;

@@ -20,7 +20,7 @@ import {
   sshKeyFile,
   unitFile,
 } from "./member-files.ts";
-import { forEachMachine, type Run } from "./run.ts";
+import { forEachMachine, type Run, retryOnTimeout } from "./run.ts";
 import { isNodeEnough, judgeMachine, judgeTwins, type MachineProblem } from "./verdict.ts";
 
 /** The state of the Flotilla installation on a machine. */
@@ -261,15 +261,16 @@ export async function inspectMachines(run: Run, logins: readonly Login[]): Promi
   const members = run.file.machines.filter(({ isMember }) => isMember);
   const sites = await forEachMachine(run, logins, async (login): Promise<Site> => {
     const { machine, connection } = login;
-    const facts = await checkMachine(connection, memberLogin(run, machine));
-    const verdicts = [judgeMachine(machine, facts), await checkMemberLogins(login, members, logins)];
+    const facts = await retryOnTimeout(run, () => checkMachine(connection, memberLogin(run, machine)));
+    const access = await retryOnTimeout(run, () => checkMemberLogins(login, members, logins));
+    const verdicts = [judgeMachine(machine, facts), access];
     const faults = verdicts.flatMap(({ faults }) => faults);
     for (const warning of verdicts.flatMap(({ warnings }) => warnings)) report.warn(machine.name, warning);
     if (faults.length > 0)
       throw new FlotillaError("machine-unfit", faults.map(({ message }) => message).join("; "), {
         hint: faults.flatMap(({ hint }) => hint ?? []).join("; ") || undefined,
       });
-    const survey = await surveyMachine(connection);
+    const survey = await retryOnTimeout(run, () => surveyMachine(connection));
     const node = !machine.isMember || isNodeEnough(facts.node) ? survey.node : ownNodeIn(survey.prefix);
     return { ...login, facts, survey: { ...survey, node } };
   });

@@ -6,8 +6,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { retryOnTimeout } from "../../src/bootstrap/run.ts";
 import { connectSsh } from "../../src/core/machine/ssh/ssh.ts";
 import { systemClock } from "../../src/util/clock.ts";
+import { FlotillaError } from "../../src/util/error.ts";
 import { sshServer } from "../cli/ssh-server.ts";
 import { programArguments } from "../runner/compiled.ts";
 
@@ -102,6 +104,17 @@ test("the hint for a rejected key names sshd's other reasons, for the operator a
   } finally {
     server.end();
   }
+});
+
+test("a safe step is tried three times, but only after timeouts", async () => {
+  const outcomeAfter = (...codes) =>
+    retryOnTimeout(new AbortController(), async () => {
+      if (codes.length > 0) throw new FlotillaError(codes.shift(), "failed");
+      return "done";
+    }).catch(({ code }) => code);
+  assert.is(await outcomeAfter("timeout", "timeout"), "done");
+  assert.is(await outcomeAfter("timeout", "timeout", "timeout"), "timeout");
+  assert.is(await outcomeAfter("step-failed"), "step-failed");
 });
 
 test.run();

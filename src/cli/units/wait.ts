@@ -192,6 +192,13 @@ export async function waitForUnits(session: Session, wait: Wait): Promise<UnitFa
     revised.has(unit.name) ? unit : { ...unit, undone: undefined };
   let after: number | undefined;
   let pollMs = 0;
+  let ttlMs: number | undefined;
+  /** With a long lease, the leader allows a machine more time to reconnect. */
+  const allowReconnection = async (verdict: Verdict): Promise<Verdict> => {
+    if (verdict.kind !== "unplaced" || verdict.afterMs === 0) return verdict;
+    ttlMs ??= (await client.call("GET /v1/lease")).ttlMs;
+    return { ...verdict, afterMs: Math.max(verdict.afterMs, ttlMs) };
+  };
 
   while (open.size > 0) {
     const answer = await client.units({ names: [...open], after, waitSeconds: pollMs / 1000 });
@@ -205,7 +212,7 @@ export async function waitForUnits(session: Session, wait: Wait): Promise<UnitFa
       const verdict = orBlocked(unit, judge(unit, wait.goal, machines), failures);
       const isLate = nowMs >= deadlineMs;
       const isStuck = ["unplaced", "lacking", "held"].includes(verdict.kind);
-      const counted = isStuck && wait.isPatient ? ({ kind: "waiting" } as const) : verdict;
+      const counted = isStuck && wait.isPatient ? waiting : await allowReconnection(verdict);
       const now = hold(held.get(name), unit, counted, nowMs);
       held.set(name, now);
       if (now.leftMs > 0 && !isLate) {

@@ -17,3 +17,12 @@ export async function untilObserved(
   while (clock.now() < endMs && machines.some((id) => isUnobserved(situation(), id)))
     await sleep(clock, POLL_MS);
 }
+
+const RECONNECT_MS_MAX = 8_000;
+
+/** A leader that has stalled loses all its connections at once. This waits for the first one to return. */
+export async function untilAnyReachable({ clock, controllers, view }: LeaderContext): Promise<void> {
+  const endMs = clock.now() + scaleTimeout(RECONNECT_MS_MAX, { patienceMs: view.state.lease.ttlMs });
+  const areAllAway = (): boolean => [...controllers.values()].every(({ phase }) => phase === "away");
+  while (controllers.size > 0 && areAllAway() && clock.now() < endMs) await sleep(clock, POLL_MS);
+}

@@ -1,3 +1,4 @@
+import { untilAnyReachable } from "../../core/leader/first-observation.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { type GivenUnit, mapInTurns, readGiven } from "../../core/leader/requests/given-unit.ts";
 import type { RequestHooks } from "../../core/leader/requests/hooks.ts";
@@ -135,6 +136,7 @@ export async function deliverArtifacts(
     const phases = [...leader.controllers.values()].map(({ phase }) => phase);
     if (phases.length > 0 && phases.every((phase) => phase === "away") && clock.now() < reconnectedMs)
       continue;
+    await artifacts.uses.keepReserved(() => untilAnyReachable(leader));
     const deliveries = [...byHash].flatMap(([hash, uses]) => deliveriesOf(leader, hash, uses));
     const isSettled = deliveries.every(({ pending }) => pending.length === 0);
     if (isSettled) for (const [hash, uses] of byHash) await expectRunnable(leader, hash, uses);

@@ -1,6 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createArtifacts } from "../../../src/features/artifacts/controller/hooks.ts";
+import { checksumFile } from "../../../src/features/artifacts/options.ts";
+import { deliverArtifacts } from "../../../src/features/artifacts/requests.ts";
 import { leading } from "../../core/leader/leading.ts";
 
 test("a listing that began before an upload ended does not ask for the file again", async () => {
@@ -21,6 +23,29 @@ test("a listing that began before an upload ended does not ask for the file agai
     answers[1](new Map([[hash, { size: 1, names: ["app"] }]]));
     await pass(100);
     assert.is(artifacts.facts().holdings.get("m1").get(hash).size, 1);
+  } finally {
+    artifacts.end();
+    leader.end();
+  }
+});
+
+test("an upload waits for a leader that is reconnecting to all machines", async () => {
+  const { leader, pass } = await leading("m1");
+  const controller = { phase: "away" };
+  const store = { list: async () => new Map() };
+  const artifacts = createArtifacts({ ...leader, voters: () => [], artifactStore: () => store }, () => {});
+  try {
+    const text = "[Service]\nExecStart=/bin/true\n[X-Flotilla]\nArtifact=app\n";
+    const files = [{ kind: "file", name: checksumFile, text: "a".repeat(64) }];
+    const stalled = { ...leader, artifacts, controllers: new Map([["m1", controller]]) };
+    const target = deliverArtifacts(stalled, [{ name: "a.service", text, files }], 1_000).then(
+      ([one]) => one.uploadTo,
+      String,
+    );
+    await pass(3_000);
+    controller.phase = "ready";
+    await pass(3_000);
+    assert.is(await target, "m1");
   } finally {
     artifacts.end();
     leader.end();

@@ -8,6 +8,7 @@ import type {
   Preparation,
 } from "../../../core/leader/planned-moves.ts";
 import { awaitChange, unlessAborted } from "../../../core/leader/watchers.ts";
+import { scaleTimeout } from "../../../core/machine/ssh/lifetime.ts";
 import { isRunning } from "../../../core/reconcile/plan.ts";
 import { closureOf } from "../../../core/schedule/catalog.ts";
 import { formatSize } from "../../../core/unit/values.ts";
@@ -59,9 +60,13 @@ export async function secureData(
       if (allowed === "any" && failingSince !== undefined) lossy.add(unit);
       continue;
     }
+    const limitMs =
+      allowed === "failover"
+        ? NOTED_MS_MAX
+        : scaleTimeout(NOTED_MS_MAX, { patienceMs: view.state.lease.ttlMs });
     const isNoted = () => futureBackupUnit(view, unit)?.isNoted !== false || undefined;
     // A service that keeps crashing is never seen running. Its data are marked after its stop, in time for the final backup.
-    if (!(await awaitChange(preparation, [unit], NOTED_MS_MAX, isNoted)) && allowed === "failover") continue;
+    if (!(await awaitChange(preparation, [unit], limitMs, isNoted)) && allowed === "failover") continue;
     const isFresh = clock.wall() - (at ?? 0) < FRESH_MS && failingSince === undefined;
     if (isFresh && allowed !== "any") continue;
     // A failed service must not wait for several snapshots, and a lossy move has no final one to predict.
