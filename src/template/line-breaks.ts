@@ -86,10 +86,11 @@ function resolveMarkers(output: string): string {
       skipped = 0;
       continue;
     }
-    if (!piece.includes(COMMENT)) {
+    if (piece.includes(BREAK) || piece.includes(ITEM)) {
       // After a backslash, it takes a second line break to end the setting.
       while (needsBreak(position, rest, !piece.includes(BREAK))) append(newline);
-    } else if (position.continued !== "" && position.line.trim() === "") {
+    }
+    if (piece.includes(COMMENT) && position.continued !== "" && position.line.trim() === "") {
       // An empty line in place of the comment would cut the setting short.
       const { length } = /^\r?\n(?=[ \t]*\S)/.exec(rest)?.[0] ?? "";
       if (!needsBreak(position, rest.slice(length), false)) skipped = length;
@@ -126,7 +127,12 @@ const isOption = (key = ""): boolean => /^(X-.*|[A-Z][A-Z\d]*[a-z][A-Za-z\d]*|CP
 
 /** Whether `rest` must begin on a new line. */
 function needsBreak({ continued, line }: Position, rest: string, isItem: boolean): boolean {
-  if (/^[ \t]*(\r?\n|$)/.test(rest)) return false;
+  const blank = /^[ \t]*(\r?\n|$)/.exec(rest)?.[0];
+  // An empty line ends a setting after a backslash, but not if it takes the place of the removed line break.
+  if (blank !== undefined)
+    return (
+      continues(line) && needsBreak(advance({ continued, line }, "\n"), rest.slice(blank.length), isItem)
+    );
   if (continues(line) || isSection(line)) return true;
   const key = keyOf(rest);
   if (isComment(line))
