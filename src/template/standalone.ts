@@ -3,6 +3,7 @@
 import { resolve } from "node:path";
 import { contextOf, isSet, lastOf } from "../core/unit/parse-context.ts";
 import { parseUnit } from "../core/unit/unit.ts";
+import { parseBoolean } from "../core/unit/values.ts";
 import { exampleSettings, exampleUnit, needsCluster, type RenderedUnit, renderTemplate } from "./render.ts";
 import type { Template } from "./template.ts";
 import { assignmentsOf } from "./warnings.ts";
@@ -23,13 +24,21 @@ function bootOf({ name, text }: RenderedUnit): { readonly target?: string; reado
   return { target: /^(timer|socket|path)$/.test(unit.type) ? `${unit.type}s.target` : "multi-user.target" };
 }
 
+/** Ordering such a unit after the network can make a cycle, which systemd breaks by not starting one of its units. */
+const mayPrecedeNetwork = (text: string): boolean =>
+  assignmentsOf(text).some(({ key, value }) =>
+    key === "Before"
+      ? /network|dhcp/i.test(value)
+      : key === "DefaultDependencies" && parseBoolean(value) === false,
+  );
+
 /** Adds what a unit needs to start at boot, unless it has an [Install] section. */
 export function withBootSettings(unit: RenderedUnit, directory = ""): string {
   if (hasInstall(unit.text)) return unit.text;
   const { target } = bootOf(unit);
   const isOfUser = directory !== "" && resolve(directory).endsWith("/systemd/user");
   const sections = [unit.text.replace(/\n?$/, "\n")];
-  if (unit.name.endsWith(".service") && !isOfUser)
+  if (unit.name.endsWith(".service") && !isOfUser && !mayPrecedeNetwork(unit.text))
     sections.push("[Unit]\nWants=network-online.target\nAfter=network-online.target\n");
   // A local mount whose source is on a network file system would cause an ordering cycle at boot.
   if (/^Options=bind$/m.test(unit.text)) sections.push("[Mount]\nOptions=bind,_netdev\n");
