@@ -96,6 +96,9 @@ function convert(value: unknown, variable: Variable | undefined, context: Contex
 const isEquality = (operator: string): boolean => /^([=!]=|in$)/.test(operator);
 const isCanonical = (text: string): boolean => String(Number(text)) === text;
 
+const usesAsText = (variable: Variable): Use[] =>
+  usesAs(variable, "text", "sequence").filter(({ operator }) => !/^[=!]=$/.test(operator));
+
 function asNumber(value: string, variable: Variable, context: Context): number | undefined {
   const isNumber = (origin: Origin): boolean =>
     isVariable(origin) ? isDecimal(String(context.given.get(origin) ?? 0)) : origin === "number";
@@ -103,7 +106,15 @@ function asNumber(value: string, variable: Variable, context: Context): number |
   const related = usesAs(variable, "number").filter(({ others }) => others.every(isNumber));
   const [use] = [...arithmetic, ...related];
   if (!use) return undefined;
-  const [text] = usesAs(variable, "text", "sequence").filter(({ operator }) => !/^[=!]=$/.test(operator));
+  // A strict comparison converts nothing, so if one side remains text, the other must too.
+  const remainsText = (one: Variable): boolean =>
+    typeof context.given.get(one) === "string" && usesAsText(one).length > 0;
+  const text =
+    usesAsText(variable)[0] ??
+    related.find(
+      ({ operator, others }) =>
+        /^([=!]==|in|eq|ne|equalto|sameas)$/.test(operator) && others.filter(isVariable).some(remainsText),
+    );
   if (!isDecimal(value)) {
     const certain = arithmetic.find(({ guards }) => guards.length === 0);
     if (certain && Number.isNaN(Number(value)))

@@ -47,6 +47,11 @@ function renderText(text: string, values: Settings, template: Template, release?
     ...whitespaceOptions,
   });
   for (const [name, filter] of Object.entries(filters)) environment.addFilter(name, filter);
+  // `--set name=` gives an empty list as "", because [] would be true in a condition.
+  const join = environment.getFilter("join");
+  environment.addFilter("join", (list: unknown, ...args: unknown[]) =>
+    join(list === "" ? [] : list, ...args),
+  );
   if (release) environment.addFilter("dataProgram", dataProgramOf(release));
   // nunjucks looks among its globals for every name that is neither a parameter nor a variable of the template, and
   // throwOnUndefined alone would accept `{% if typo %}`.

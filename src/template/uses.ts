@@ -33,7 +33,7 @@ export interface Variable {
 }
 
 /** Where the value of an expression may come from: a variable, or a constant or computation of some type. */
-export type Origin = Variable | "string" | "number" | "boolean" | "list";
+export type Origin = Variable | "string" | "number" | "boolean" | "list" | "strings";
 
 interface Scope {
   readonly names: Map<string, readonly Origin[]>;
@@ -57,6 +57,11 @@ function itemOf(variable: Variable): Variable {
   variable.item ??= { uses: [] };
   return variable.item;
 }
+
+const itemsOf = (origins: readonly Origin[]): Origin[] =>
+  origins.includes("strings") && !origins.some(isVariable)
+    ? ["string"]
+    : origins.filter(isVariable).map(itemOf);
 
 const childrenOf = (node: Node): Node[] =>
   node.fields.flatMap((field) => node[field]).filter((child): child is Node => !!(child as Node)?.typename);
@@ -99,8 +104,10 @@ class Finder {
       case "Output":
       case "Concat":
         return useAll("print", "string");
-      case "Array":
-        return useAll("print", "list");
+      case "Array": {
+        const items = node.children.flatMap((child) => this.use(child, "print", scope));
+        return items.includes("string") ? ["list", "strings"] : ["list"];
+      }
       case "Pair":
         return this.use(node.value as Node, "print", scope);
       case "Not":
@@ -149,7 +156,7 @@ class Finder {
         const key = this.use(node.val, "print", scope);
         if (node.val.value === "length" || !key.includes("string")) record(targets, "sequence", node, scope);
         if (node.val.value === "length" || node.target.value === "loop") return ["number"];
-        if (!key.includes("string")) return targets.filter(isVariable).map(itemOf);
+        if (!key.includes("string")) return itemsOf(targets);
         return [];
       }
       case "Filter":
@@ -175,8 +182,14 @@ class Finder {
     const isFlag =
       typename === "If" && operand.typename === "Symbol" && !scope.names.has(String(operand.value));
     const inner = this.guardedBy(operand, isFlag ? "flag" : "test", scope);
+    const own = operand.typename === "Symbol" ? this.visit(operand, scope) : [];
+    const before = new Map(scope.names);
     const origins = this.branch([body, else_], inner);
-    const tested = inner.guards.filter((variable) => origins.includes(variable));
+    // `{% if not name %}{% set name = "default" %}{% endif %}` selects too.
+    const assigned = [...scope.names].flatMap(([name, now]) => (now === before.get(name) ? [] : now));
+    const tested = inner.guards.filter(
+      (one) => origins.includes(one) || (own.includes(one) && assigned.includes(one)),
+    );
     record(tested, "selected", cond, scope);
     return origins;
   }
@@ -193,8 +206,8 @@ class Finder {
 
   private loop(node: Node, scope: Scope): readonly Origin[] {
     const isPairs = node.name.typename === "Array";
-    const lists = this.use(node.arr, isPairs ? "table" : "list", scope).filter(isVariable);
-    const items = node.arr.name?.value === "range" ? (["number"] as const) : lists.map(itemOf);
+    const lists = this.use(node.arr, isPairs ? "table" : "list", scope);
+    const items = node.arr.name?.value === "range" ? (["number"] as const) : itemsOf(lists);
     const names = new Map(scope.names).set("loop", ["number"]);
     for (const { value } of isPairs ? node.name.children : [node.name])
       names.set(String(value), isPairs ? [] : items);
@@ -239,9 +252,10 @@ class Finder {
       for (const item of node.right.children) this.relate(node.left, item, "===", scope);
     else {
       this.use(node.left, "print", scope);
-      const items = this.use(node.right, "sequence", scope).filter(isVariable).map(itemOf);
+      const items = itemsOf(this.use(node.right, "sequence", scope));
       const sought = this.visit(node.left, scope);
-      if (items.length > 0) record(sought, "number", node, scope, items, "in");
+      if (items.length > 0)
+        record(sought, items.includes("string") ? "text" : "number", node, scope, items, "in");
       record(items, "number", node, scope, sought, "in");
     }
     return ["boolean"];
@@ -273,7 +287,7 @@ class Finder {
     }
     for (const one of args) this.use(one, "print", scope);
     const origins = this.visit(input, scope);
-    const items = (): Variable[] => origins.filter(isVariable).map(itemOf);
+    const items = (): Origin[] => itemsOf(origins);
     const use = (kind: UseKind, used = origins): readonly Origin[] => record(used, kind, input, scope);
     if (name === "safe") return use("safe");
     if (onNumbers.has(name)) use("arithmetic");
@@ -282,6 +296,7 @@ class Finder {
     else if (onAnything.has(name)) use("print");
     else use(onSequences.has(name) ? "sequence" : "text");
     if (name === "sum" && args.length === 0) use("arithmetic", items());
+    if (name === "split") return ["strings"];
     if (name === "join") use("print", items());
     if (/^(sort|reverse|select|reject|slice|concat)$/.test(name)) return origins;
     if (/^(first|last|at)$/.test(name)) return items();

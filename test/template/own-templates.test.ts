@@ -10,6 +10,7 @@ import { parseUnitFile } from "../../src/core/unit/file.ts";
 import { parseDirectorySettings } from "../../src/features/apply/commands/settings.ts";
 import { exampleSettings, renderTemplate } from "../../src/template/render.ts";
 import { parseSets, renderArgument } from "../../src/template/settings.ts";
+import { withBootSettings } from "../../src/template/standalone.ts";
 import { parseTemplate } from "../../src/template/template.ts";
 
 const directory = mkdtempSync(`${tmpdir()}/flotilla-templates-`);
@@ -48,6 +49,11 @@ for (const [body, expected] of [
   ["ExecStart=a \\\n{% if 0 %} -b{% endif %}\nUser=u\n", "ExecStart=a \\\n\nUser=u\n"],
   ["ExecStart=a \\\n{% if 0 %}\n -b\n{% endif %}\n# c\nUser=u\n", "ExecStart=a \\\n\n# c\nUser=u\n"],
   ["ExecStart=a \\\n{# c #}\n -b=1\n", "ExecStart=a \\\n -b=1\n"],
+  ["Nice=1\n{#- c #}\n{%- if 1 %}\nUser=u\n{% endif %}\n", "Nice=1\nUser=u\n"],
+  [
+    "ExecStart=a \\\n{%- for x in [1] %}\n {{ x }} \\\n{%- endfor %}\n\nUser=u\n",
+    "ExecStart=a \\\n 1 \\\n\nUser=u\n",
+  ],
 ])
   test(`settings stay apart in ${JSON.stringify(body)}`, async () => {
     assert.is(await textOf(body), expected);
@@ -69,6 +75,7 @@ for (const body of [
   "{% set a %}\n{% if 0 %}x{% endif %}\n{% endset %}\nNice={{ a | length }}\n",
   "{% switch 1 %}\n{% case 1 %}\nNice=1\n{% endswitch %}\n",
   "{# {% if %}\n #}\nNice={{ '%}' }}\n{% raw %}\nUser={% x %}\n{% endraw %}\n",
+  "ExecStart=a{% if 1 %} -b \\{% endif %}\n\n -c\n",
 ])
   test(`${JSON.stringify(body)} renders as in 0.7.0`, async () => {
     assert.is(await textOf(body), trimming.renderString(body, {}));
@@ -115,7 +122,15 @@ for (const [body, sets, expected] of [
     "1,1",
   ],
   ["{% if a is undefined %}{% set a = true %}{% endif %}{{ not a }}", "a=no", "true"],
+  ["{{ a | default([]) | join(',') }}{{ 1 if a else 0 }}", "a=", "0"],
   // Text stays text.
+  ["{% if not a %}{% set a = 'always' %}{% endif %}{{ a }}", "a=no", "no"],
+  ["{% if a %}{% set b = a %}{% else %}{% set b = 10 %}{% endif %}{{ b }}", "a=0", "0"],
+  ["{% set l = ['80'] %}{{ a in l }} {{ a < 1024 }}", "a=80", "true true"],
+  ["{% for x in l.split(',') %}{{ x === a }} {% endfor %}", "a=80 l=80,81", "true false "],
+  ["{{ a in l }} {{ a | trim }}", "a=80 l=80 l=81", "true 80"],
+  ["{{ a in l }} {{ l[0] | trim }}", "a=80 l=80 l=81", "true 80"],
+  ["{{ a === b }} {{ a | trim }}", "a=80 b=80", "true 80"],
   ["{% if a %}{% set a = a.split(',') %}{{ a | join('+') }}{% endif %}", "a=1,2", "1+2"],
   ["{{ a == b }}", "a=1.10 b=1.1", "false"],
   ["{{ a or 'always' }} {{ b | default(false) }}", "a=no b=no", "no no"],
@@ -187,6 +202,18 @@ test("a value whose type remains uncertain draws a warning", async () => {
     ["{% if a %}{{ a }}{% endif %}", "counts as true"],
   ])
     assert.match((await render(`A=${body}`, ["a=no"])).warnings.join(), expected);
+});
+
+test("a standalone service that starts before the network does not also wait for it", () => {
+  const waits = (line) =>
+    withBootSettings({ name: "x.service", text: `[Unit]\n${line}\n${head}ExecStart=/bin/a\n` }).includes(
+      "After=network-online.target",
+    );
+  assert.equal(["Before=network-pre.target", "DefaultDependencies=no", "Before=web.service"].map(waits), [
+    false,
+    false,
+    true,
+  ]);
 });
 
 test("front matter declares numbers and tables", () => {
