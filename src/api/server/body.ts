@@ -2,7 +2,6 @@ import type { IncomingMessage } from "node:http";
 import { z } from "zod";
 import { FlotillaError } from "../../util/error.ts";
 import { expectManyBuffers } from "../../util/heap.ts";
-import { decodeSettings } from "../../util/text-file.ts";
 
 // Parsing and validation cannot be interrupted for a lease renewal, so their cost is bounded beforehand.
 
@@ -55,7 +54,8 @@ export function parseJson(body: Buffer, message = "the request body is not valid
       },
     );
   try {
-    return JSON.parse(decodeSettings(body, "the request"));
+    // JSON accepts any line endings, and converting millions of them would take seconds.
+    return JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(body));
   } catch (cause) {
     throw new FlotillaError("body-malformed", message, { cause });
   }

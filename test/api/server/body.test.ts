@@ -1,3 +1,4 @@
+import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { createServer, request } from "node:http";
 import fc from "fast-check";
@@ -63,6 +64,14 @@ test("an anonymous caller is refused before it has sent its body", async () => {
     server.closeAllConnections();
     server.close();
   }
+});
+
+test("line endings cost no memory, and a byte-order mark is accepted", () => {
+  const module = new URL("../../../src/api/server/body.ts", import.meta.url);
+  const script = String.raw`import { parseJson } from "${module}";
+    console.log(parseJson(Buffer.from("\uFEFF" + "\r ".repeat(10e6) + '"parsed"')));`;
+  const args = ["--max-old-space-size=150", "--import=tsx", "--input-type=module", "--eval", script];
+  assert.is(String(execFileSync(process.execPath, args, { stdio: "pipe" })), "parsed\n");
 });
 
 test.run();
