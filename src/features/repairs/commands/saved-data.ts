@@ -85,10 +85,13 @@ function chooseDirectory(
   const [only, another] = named
     ? all.filter(({ machine, root }) => machine.id === named.id && root === from.slice(colon + 1))
     : setAside;
-  if (only && !another) return only;
   const choices = setAside.map(({ machine, root }) => `--from ${machine.name ?? machine.id}:${root}`);
   const hint =
     choices.length > 0 ? `specify ${choices.join(" or ")}` : `see flotillactl data list ${dataset}`;
+  // The path in a notification is reused when the service returns to that machine.
+  if (only?.role === "newest")
+    tell(`Warning: ${from} has the current data of ${dataset}; for set-aside data, ${hint}`);
+  if (only && !another) return only;
   if (another) throw usageError(`${dataset} has several set-aside directories`, hint);
   throw new FlotillaError(
     "directory-not-found",

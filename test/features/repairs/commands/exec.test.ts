@@ -2,6 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { UnitView } from "../../../../src/api/contract/unit.ts";
 import { machineFor } from "../../../../src/features/repairs/commands/remote.ts";
+import { FlotillaError } from "../../../../src/util/error.ts";
 import { FakeCluster, machines } from "../../../cli/fake-cluster.ts";
 import { buildClient, runClient } from "../../../cli/flotillactl.ts";
 import { sshServer } from "../../../cli/ssh-server.ts";
@@ -25,6 +26,8 @@ test("a command needs one service on one machine", () => {
 const [client, cluster, server] = await Promise.all([buildClient(), FakeCluster.start(), sshServer()]);
 cluster.machines = [{ ...m1!, address: "127.0.0.1", port: server.port, hostKey: server.hostKey }];
 cluster.add("blog-db.service", "[Service]\nExecStart=/bin/db\n");
+// A leader of release 0.7.0 answers like this, and commands must still run.
+cluster.routes.set("POST /v1/repairs", () => new FlotillaError("not-found", "no such resource: /v1/repairs"));
 const ctl = (...args: string[]) =>
   runClient(client.file, ["--ssh-identity-file", server.identity, ...args], {
     endpoint: cluster.endpoint,
@@ -82,6 +85,19 @@ test("logs with --output is journal, and the abbreviations of older commands kee
   assert.is(stdout, (await ctl("journal", "-n", "2", "blog-db")).stdout);
   assert.match((await ctl("lo", "--help")).stdout, "Usage: flotillactl load");
   assert.match((await ctl("ex", "--help")).stdout, "Usage: flotillactl export");
+});
+
+test("cp warns if the named directory has the current data, and not the lost writes", async () => {
+  const saved = { dataset: "blog-db.service", directory: "/data", rest: "", repositories: [] };
+  const directories = [
+    { machine: m1, path: "/data", role: "newest", isFound: true },
+    { machine: m1, path: "/data.before-1", role: "set-aside", isFound: true },
+  ];
+  cluster.routes.set("GET /v1/units/blog-db.service/saved-path", () => saved);
+  cluster.routes.set("GET /v1/datasets", () => ({ datasets: [{ directories, unchecked: [] }] }));
+  const copy = async (from) => (await ctl("cp", "--from", from, "blog-db:/", server.home)).stderr;
+  assert.match(await copy("m1:/data"), /has the current data .*--from \S+:\/data.before-1/);
+  assert.not.match(await copy("m1:/data.before-1"), "current data");
 });
 
 test.run();
