@@ -66,7 +66,11 @@ export async function storeArchive(
   name: string,
   receive: (unpack: () => Archiver) => Promise<void>,
 ): Promise<void> {
-  const isInside = isDirectory(path, statSync);
+  const existing = statSync(path, { throwIfNoEntry: false });
+  const isInside = existing?.isDirectory() === true;
+  // A rename would replace a file such as /dev/null.
+  if (existing && !isInside && !existing.isFile())
+    throw copyError(`${path} is neither a regular file nor a directory`);
   const parent = isInside ? path : dirname(path);
   if (!isDirectory(parent, statSync)) throw copyError(`the directory ${parent} does not exist`);
   const scratch = mkdtempSync(join(parent, ".flotilla-cp-"));

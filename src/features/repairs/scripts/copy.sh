@@ -10,6 +10,7 @@ refuse() {
 }
 
 exists() { [ -e "$1" ] || [ -L "$1" ]; }
+is_directory() { [ -d "$1" ] && [ ! -L "$1" ]; }
 
 # send_path PATH. A link to a directory is followed, because systemd presents the state of a dynamic user as one.
 send_path() {
@@ -26,20 +27,40 @@ receive_path() {
   elif [ "$3" = file ] && [ "$target" != "$1" ]; then refuse "$1 is not a directory"
   fi
   [ -d "${target%/*}/" ] || refuse "the directory ${target%/*} does not exist"
-  if [ "$3" = directory ]; then
-    keep=--no-overwrite-dir
-    exists "$target" || { mkdir "$target"; keep=--overwrite-dir; }
-    if [ -L "$target" ] || [ ! -d "$target" ]; then refuse "$target is not a directory"; fi
-    tar -xp --no-same-owner "$keep" -C "$target" -f -
+  if [ "$3" = file ]; then
+    [ ! -e "$target" ] || [ -f "$target" ] || [ -d "$target" ] || refuse "$target is neither a regular file nor a directory"
+    unpack_in "${target%/*}"
+    merge "$scratch/$2" "$target"
+  elif exists "$target"; then
+    is_directory "$target" || refuse "$target is not a directory"
+    unpack_in "$target"
+    merge "$scratch" "$target"
   else
-    # An interrupted copy must leave the previous file.
-    scratch=$(mktemp -d "${target%/*}/.flotilla-cp-XXXXXX")
-    trap 'rm -rf "$scratch"' EXIT
-    trap 'exit 1' TERM PIPE
-    tar -xp --no-same-owner -C "$scratch" -f -
+    mkdir "$target"
+    (cd "$target" && tar -xp --no-same-owner -f -)
+  fi
+}
+
+# unpack_in DIRECTORY unpacks the input in a new subdirectory, $scratch, so that an interrupted copy leaves the previous files.
+unpack_in() {
+  scratch=$(mktemp -d "$1/.flotilla-cp-XXXXXX") uid=$(id -u)
+  trap 'rm -rf "$scratch"' EXIT
+  trap 'exit 1' TERM PIPE
+  (cd "$scratch" && tar -xp --no-same-owner --no-overwrite-dir -f -)
+  # Only root can move or empty a read-only directory.
+  [ "$uid" = 0 ] || find "$scratch" -type d ! -perm -700 -exec chmod u+rwx {} \;
+}
+
+# merge FROM TO moves files without following links.
+merge() {
+  if is_directory "$1" && is_directory "$2"; then
+    for entry in "$1"/* "$1"/.[!.]* "$1"/..?*; do
+      if exists "$entry"; then merge "$entry" "$2/${entry##*/}"; fi
+    done
+  else
     # A service that starts as root may have given the file to another user.
-    [ "$(id -u)" != 0 ] || [ ! -f "$target" ] || chown -h --reference="$target" "$scratch/$2"
-    mv -fT "$scratch/$2" "$target"
+    [ "$uid" != 0 ] || [ ! -f "$2" ] || chown -h --reference="$2" "$1"
+    mv -fT "$1" "$2"
   fi
 }
 

@@ -77,10 +77,34 @@ for (const [direction, copy] of Object.entries(directions)) {
 
   test(`${direction}: a broken transfer leaves the previous file`, async () => {
     shell("seq 9999 >from/f");
-    assert.match(await copy("from/f", "outside", 20_480), "EOF");
-    expectOutsideUnchanged();
+    for (const source of ["from/f", "from/."]) {
+      assert.match(await copy(source, "outside", 20_480), "EOF");
+      expectOutsideUnchanged();
+    }
+  });
+
+  test(`${direction}: a special file, or a link to one, is not replaced`, async () => {
+    shell("mkfifo to/pipe; ln -s pipe to/stdout");
+    for (const target of ["to/pipe", "to/stdout"])
+      assert.match(await copy("from/f", target), "is neither a regular file nor a directory");
+    assert.is(tree("to"), "pipe:p stdout:l");
+  });
+
+  test(`${direction}: a merge includes hidden files and read-only directories`, async () => {
+    shell("touch from/.a from/..b; mkdir -m 555 from/empty");
+    assert.is(await copy("from/.", "to"), "");
+    assert.is(tree("to"), tree("from"));
   });
 }
+
+(process.getuid?.() === 0 ? test : test.skip)(
+  "a merge as root keeps the owners of replaced files",
+  async () => {
+    shell("mkdir to/sub; touch to/sub/f; chown 33:34 to/sub/f");
+    assert.is(await directions.in("from/.", "to"), "");
+    assert.is(String(shell("stat -c%u:%g to/sub/f; cat to/sub/f")), "33:34\nnew\n");
+  },
+);
 
 test("no archive writes outside the target", async () => {
   shell('ln -s "$PWD/outside" link; ln from/f hard');
