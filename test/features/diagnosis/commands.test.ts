@@ -79,6 +79,20 @@ test("logs -f follows a move, and repeats nothing when a stream is reopened", as
   assert.is(exitCode, 130);
 });
 
+test("logs -f shows the lines from before a reboot, which journalctl --follow omits", async () => {
+  const seconds = { [m3.id]: [] };
+  const interrupt = new AbortController();
+  let streams = 0;
+  serveLogs(seconds, ({ follow }) => {
+    const [formerBoot, presentBoot] = streams === 0 ? [[], [1]] : [[1, 2], [3]];
+    seconds[m1.id] = follow === "1" ? presentBoot : [...formerBoot, ...presentBoot];
+    if (follow === "1" && ++streams === 3) interrupt.abort();
+  });
+  cluster.routes.set("GET /v1/watch", () => 'event: whole\ndata: {"units":[]}\n\n');
+  const { stdout } = await ctl("logs -f shop-db", { interrupt: interrupt.signal });
+  assert.equal(stdout.match(/\d+/g), ["1", "2", "3"]);
+});
+
 test("ps has a line for each service, and names a machine that does not answer", async () => {
   crash(cluster, db);
   Object.assign(cluster.units.get("shop-web@1.service"), runningOn(m2, "unknown", "unknown"));

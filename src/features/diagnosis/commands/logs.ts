@@ -138,15 +138,19 @@ async function followSource(
 ): Promise<void> {
   const query = { unit: units.join(","), machine: machine.id, follow: true, sinceUs: fromUs };
   let hasWarned = false;
+  const accept = (line: LogLine): void => {
+    query.sinceUs = line.timeUs + 1;
+    hasWarned = false;
+    onLine({ ...line, machine });
+  };
   for (let waitMs = 0; ; ) {
     try {
       await pause(waitMs, undefined, { signal });
+      // journalctl --follow shows only the present boot, and the machine may have rebooted.
+      if (waitMs > 0)
+        (await readLogs(client, { ...query, follow: false, lines: LOG_LINES_MAX })).forEach(accept);
       waitMs = RETRY_MS;
-      await streamLogs(client, query, (line) => {
-        query.sinceUs = line.timeUs + 1;
-        hasWarned = false;
-        onLine({ ...line, machine });
-      });
+      await streamLogs(client, query, accept);
     } catch (error) {
       if (signal.aborted || hasCode(error, /^(unit|machine)-not-found$/)) return;
       if (isPassing(error, true)) continue;
