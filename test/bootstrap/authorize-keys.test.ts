@@ -20,4 +20,24 @@ test("the keys of others stay as they are, byte for byte, in whatever encoding t
   assert.is(readFileSync(file, "latin1"), Buffer.concat([others, added]).toString("latin1"));
 });
 
+test("a command that gets only a part of its input, or none, leaves the keys", async () => {
+  const [file, before] = [join(home, ".ssh/authorized_keys"), "ssh-ed25519 AAAA1 operator\n"];
+  mkdirSync(join(home, ".ssh"), { recursive: true });
+  writeFileSync(file, before);
+  for (const bytes of [0, 10]) {
+    const shell = [
+      "env",
+      `HOME=${home}`,
+      "sh",
+      "-c",
+      `input=$(cat); printf %.${bytes}s "$input" | "$@"`,
+      "sh",
+    ] as const;
+    const keys = [{ key: "ssh-ed25519 AAAA3", comment: "flotilla harbour m1" }];
+    const error = await authorizeKeys(localConnection("ops", shell), keys).catch(String);
+    assert.is(readFileSync(file, "utf8"), before);
+    assert.match(error ?? "", "the transfer was incomplete");
+  }
+});
+
 test.run();
