@@ -46,6 +46,12 @@ const cases: readonly (readonly [
   verdict: string,
 ])[] = [
   ["runs", {}, "launched", "reached 1000"],
+  [
+    "is down, but a command may still write to its data",
+    { current: "loaded", observed: [on("inactive", "dead")], repair: "saving" },
+    "stopped",
+    "waiting",
+  ],
   ["a mount has no process that could die", { type: "mount" }, "launched", "reached 0"],
   ["runs, but not by this start", { current: "loaded" }, "launched", "waiting"],
   ["is starting", { observed: [on("activating", "start")] }, "launched", "waiting"],

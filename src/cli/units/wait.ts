@@ -121,7 +121,8 @@ function judgeOn(unit: UnitView, machineId: string, goal: Goal): Verdict {
   if (on === undefined) return waiting;
   if (goal === "stopped") {
     const isDown = on.active === "inactive" || on.active === "failed";
-    return isDown && unit.current !== "launched" ? reached() : waiting;
+    // A command may write to the data until its repair has ended.
+    return isDown && !unit.repair && unit.current !== "launched" ? reached() : waiting;
   }
   if (on.load === "not-found" || on.load === "unknown") return waiting;
   if (on.load !== "loaded") return failed(holdsMs.failed, on);
