@@ -92,12 +92,7 @@ export async function authorizeKeys(connection: Connection, keys: readonly Autho
   // latin1 maps each byte to one letter, because comments may have any encoding.
   const before = Buffer.from(encoded, "base64").toString("latin1");
   const after = authorize(before, keys);
-  // If the file is a link, its target is written, because `mv` would replace the link.
-  // A channel that opens too late, or a lost connection, looks like the end of the input.
-  const script = `umask 077; mkdir -p ~/.ssh; f=$(readlink -f ~/.ssh/authorized_keys)
-cat >"$f.new"
-[ "$(wc -c <"$f.new")" -eq ${after.length} ] || { rm "$f.new"; echo "the transfer was incomplete" >&2; exit 1; }
-[ ! -e "$f" ] || chmod --reference="$f" "$f.new"; durable_rename "$f.new" "$f"`;
+  const script = shellScript("bootstrap/scripts/write-keys.sh", { BYTES: after.length });
   if (after !== before) await asUser(script, Buffer.from(after, "latin1"));
   await asUser(shellScript("bootstrap/scripts/keep-keys.sh"));
 }
