@@ -36,7 +36,7 @@ create() {
     fail mariadb-install "cannot create the database; see the error above"
   }
   # A FUSE file system, such as Gluster, does not pass on the syncfs of durable_rename.
-  confined mysql find data.new -exec sync {} +
+  confined mysql find data.new -exec sync -d {} +
   durable_rename data.new data
-  sync ..
+  sync -d ..
 }

@@ -68,7 +68,7 @@ format_once() {
   head -c 1M "$1" >/dev/null || return
   blkid -p "$1" >/dev/null
   case $? in 0) ;; 2) mkfs.ext4 -q "$1" >&2 || return ;; *) return 1 ;; esac
-  sync "$1" && ec2 delete-tags --resources "$volume" --tags Key=flotilla-format >/dev/null
+  sync -d "$1" && ec2 delete-tags --resources "$volume" --tags Key=flotilla-format >/dev/null
 }
 
 [ "$verb" != create ] || { create; exit; }

@@ -28,7 +28,7 @@ create() {
   if [ -e "$record" ] || [ -L "$image" ]; then echo "$image existed before, and is not created again" >&2; exit 2; fi
   rm -f "$image"+new.??????
   new=$(mktemp "$image+new.XXXXXX") || return
-  truncate -c -s "$FLOTILLA_SIZE" "$new" && mkfs.ext4 -q "$new" >&2 && sync "$new" && mv -nT "$new" "$image" && [ ! -e "$new" ] &&
+  truncate -c -s "$FLOTILLA_SIZE" "$new" && mkfs.ext4 -q "$new" >&2 && sync -d "$new" && mv -nT "$new" "$image" && [ ! -e "$new" ] &&
     echo created && return
   rm -f "$new"
   return 1
