@@ -186,7 +186,10 @@ withSystemd("--verify tells a missing program from a fault", async ({ directory 
   const good = join(directory, "good.service.njk");
   const bad = join(directory, "bad.service.njk");
   const head = '{#---\nsummary = "s"\n---#}\n[Service]\n';
-  writeFileSync(good, `${head}ExecStart=/nowhere/x\n[X-Fleet]\nGlobal=true\n[X-Flotilla]\nExclusive=no\n`);
+  writeFileSync(
+    good,
+    `${head}ExecStart=/nowhere/x\nUser=nobody\n[X-Fleet]\nGlobal=true\n[X-Flotilla]\nExclusive=no\n`,
+  );
   writeFileSync(bad, `${head}ExecStart=/bin/true\nFoo=1\n`);
   const { out, error } = await run("render", good, "--verify", "-o", join(directory, "out"));
   assert.is(error, undefined);

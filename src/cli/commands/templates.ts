@@ -213,6 +213,12 @@ async function writeUnit(directory: string, unit: RenderedUnit, before: string |
 
 const verifyTimeoutMs = 20_000;
 
+/** Whether systemd-analyze only advises against a setting, which still takes effect. */
+const isAdvice = (line: string): boolean =>
+  /Special user \S+ configured|KillMode=none|please use \w+= instead|automatically updating|below legacy directory/.test(
+    line,
+  ) && !/ignor/i.test(line);
+
 /**
  * Checks a unit with this host's systemd. Things that systemd would ignore, such as an unknown option, count as faults.
  * @throws FlotillaError `verify-failed`; `systemd-analyze-failed` if there is no systemd-analyze (252 or later) to ask
@@ -227,7 +233,8 @@ async function verify({ name, text }: RenderedUnit): Promise<void> {
       /: Command .* is not executable: No such file or directory$/.test(line);
     for (const line of lines.filter(isMissing))
       tell(`Note: ${line} (on this host; it may exist on the machines)`);
-    const faults = lines.filter((line) => line !== "" && !isMissing(line));
+    for (const line of lines.filter(isAdvice)) tell(`Warning: ${line}`);
+    const faults = lines.filter((line) => line !== "" && !isMissing(line) && !isAdvice(line));
     if (faults.length > 0)
       throw new FlotillaError("verify-failed", faults.join("\n"), {
         hint: "systemd would ignore or reject these settings; nothing was written",
