@@ -13,15 +13,23 @@ const ITEM = "\v";
 const COMMENT = "\x01";
 const markers = new RegExp(`([${BREAK}${ITEM}${COMMENT}]+)`, "g");
 
-/** Renders a template so that no tag joins two settings. */
-export function renderKeepingLines(text: string, syntax: Syntax, render: (text: string) => string): string {
+/** Renders a template so that no tag joins two settings. `warn` is called where the output leaves that open. */
+export function renderKeepingLines(
+  text: string,
+  syntax: Syntax,
+  render: (text: string) => string,
+  warn: (message: string) => void,
+): string {
   const everywhere = withMarkers(text, syntax, true);
   const outsideCaptures = withMarkers(text, syntax, false);
   const output = render(outsideCaptures);
-  if (everywhere === outsideCaptures) return resolveMarkers(output);
+  if (everywhere === outsideCaptures) return resolveMarkers(output, warn);
   // A template can quote, measure or compare the text of a macro, and markers must not change the result.
   const complete = render(everywhere);
-  return resolveMarkers(complete.replace(markers, "") === output.replace(markers, "") ? complete : output);
+  return resolveMarkers(
+    complete.replace(markers, "") === output.replace(markers, "") ? complete : output,
+    warn,
+  );
 }
 
 /** Adds tags that print markers. Line numbers and all other output stay the same. */
@@ -68,7 +76,7 @@ function withMarkers(text: string, { tokens }: Syntax, isInCaptures: boolean): s
   return result + text.slice(copied);
 }
 
-function resolveMarkers(output: string): string {
+function resolveMarkers(output: string, warn: (message: string) => void): string {
   const newline = output.includes("\r\n") ? "\r\n" : "\n";
   const pieces = output.split(markers);
   let rest = output.replace(markers, "");
@@ -89,6 +97,11 @@ function resolveMarkers(output: string): string {
     if (piece.includes(BREAK) || piece.includes(ITEM)) {
       // After a backslash, it takes a second line break to end the setting.
       while (needsBreak(position, rest, !piece.includes(BREAK))) append(newline);
+      // `User=nobody` can also be an environment variable, or an argument of ssh.
+      if (needsBreak(position, rest, false))
+        warn(
+          `line ${result.split("\n").length} continues with a value that looks like a line of its own; put an empty line before the tag to separate them, or the value on the tag's line to join them`,
+        );
     }
     if (piece.includes(COMMENT) && position.continued !== "" && position.line.trim() === "") {
       // An empty line in place of the comment would cut the setting short.
@@ -125,6 +138,12 @@ const isSection = (text: string): boolean => /^[ \t]*\[[A-Z][\w -]*\](?=[ \t]*(\
 /** Options are in CamelCase, unlike environment variables and mount options. */
 const isOption = (key = ""): boolean => /^(X-.*|[A-Z][A-Z\d]*[a-z][A-Za-z\d]*|CPU|IPTOS|IPTTL)$/.test(key);
 
+/** Common options whose values never have an item of the form NAME=VALUE. */
+const takesNoAssignments = (key: string): boolean =>
+  /^(After|Before|Wants|Requires|BindsTo|PartOf|Conflicts|(Wanted|Required)By|Type|User|\w*Groups?|Nice|Restart|\w+(Sec|Paths|Directory|File)|(Limit|Memory|CPU)\w+)$/.test(
+    key,
+  );
+
 /** Whether `rest` must begin on a new line. */
 function needsBreak({ continued, line }: Position, rest: string, isItem: boolean): boolean {
   const blank = /^[ \t]*(\r?\n|$)/.exec(rest)?.[0];
@@ -149,6 +168,7 @@ function needsBreak({ continued, line }: Position, rest: string, isItem: boolean
   }
   if (isSection(rest) || isComment(rest)) return !isItem;
   if (key === undefined) return false;
+  if (isOption(key) && takesNoAssignments(ownKey)) return true;
   const isSeparated = /[\s=,:-]$/.test(line) || /^\s/.test(rest);
   return !isSeparated || (!isItem && (isOption(key) || !isOption(ownKey)));
 }

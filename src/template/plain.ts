@@ -94,12 +94,25 @@ function convert(value: unknown, variable: Variable | undefined, context: Contex
 }
 
 const isEquality = (operator: string): boolean => /^([=!]=|in$)/.test(operator);
+const isStrict = (operator: string): boolean => /^([=!]==|in|eq|ne|equalto|sameas)$/.test(operator);
 const isCanonical = (text: string): boolean => String(Number(text)) === text;
 
 const usesAsText = (variable: Variable): Use[] =>
   usesAs(variable, "text", "sequence").filter(({ operator }) => !/^[=!]=$/.test(operator));
 
-function asNumber(value: string, variable: Variable, context: Context): number | undefined {
+/** The test that asks whether there is a value to print, as in `{% if nice %}Nice={{ nice }}{% endif %}` or `{{ nice or 5 }}`. */
+function presenceTest(variable: Variable): Use | undefined {
+  const [test] = usesAs(variable, "flag", "test");
+  const outputs = usesAs(variable, "print", "arithmetic");
+  if (test && outputs.some(({ guards }) => guards.includes(variable))) return test;
+  return test && outputs.length === 0 ? undefined : usesAs(variable, "selected", "alternative")[0];
+}
+
+/** Whether the operation gives another result for the text of a number. */
+const needsNumber = ({ operator }: Use): boolean =>
+  isStrict(operator) || /^(\+|sum|toFixed|toPrecision)$/.test(operator);
+
+function asNumber(value: string, variable: Variable, context: Context): number | string | undefined {
   const isNumber = (origin: Origin): boolean =>
     isVariable(origin) ? isDecimal(String(context.given.get(origin) ?? 0)) : origin === "number";
   const arithmetic = usesAs(variable, "arithmetic");
@@ -111,10 +124,7 @@ function asNumber(value: string, variable: Variable, context: Context): number |
     typeof context.given.get(one) === "string" && usesAsText(one).length > 0;
   const text =
     usesAsText(variable)[0] ??
-    related.find(
-      ({ operator, others }) =>
-        /^([=!]==|in|eq|ne|equalto|sameas)$/.test(operator) && others.filter(isVariable).some(remainsText),
-    );
+    related.find(({ operator, others }) => isStrict(operator) && others.filter(isVariable).some(remainsText));
   if (!isDecimal(value)) {
     const certain = arithmetic.find(({ guards }) => guards.length === 0);
     if (certain && Number.isNaN(Number(value)))
@@ -124,6 +134,9 @@ function asNumber(value: string, variable: Variable, context: Context): number |
       context.warnings.push(`${context.name} is not a number, so line ${use.line} treats it as text`);
     return undefined;
   }
+  // As a number, 0 would count as absent.
+  const presence = Number(value) === 0 ? presenceTest(variable) : undefined;
+  if (presence && ![...arithmetic, ...related].some(needsNumber)) return value;
   // As numbers, 0755 and 1.10 would be printed differently, and would equal 755 and 1.1.
   const spelt = variable.uses.find(({ kind, operator }) => kind === "print" || isEquality(operator));
   const other = text ?? (isCanonical(value) ? undefined : spelt);
@@ -132,6 +145,10 @@ function asNumber(value: string, variable: Variable, context: Context): number |
       isEquality(operator) &&
       others.filter(isVariable).some((one) => !isCanonical(String(context.given.get(one) ?? 0))),
   );
+  if (presence && !other && !isBesideSpelling)
+    context.warnings.push(
+      `${context.name}=${value} counts as false on line ${presence.line}, because it is a number; write ${context.name} !== "" to test for a value`,
+    );
   if (!other) return isBesideSpelling ? undefined : Number(value);
   // All other operators convert text themselves.
   const sum = related.find(({ operator, others }) => operator === "+" && others.length > 0);

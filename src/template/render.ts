@@ -25,6 +25,7 @@ export function renderTemplate(
   template: Template,
   settings: Settings,
   release?: ReleasedFiles,
+  warn: (message: string) => void = () => {},
 ): RenderedUnit {
   const { parameters, source } = template;
   const values = template.isPlain
@@ -33,7 +34,7 @@ export function renderTemplate(
   const syntax = parseSyntax(template.text, source);
   const render = (text: string): string => renderText(text, values, template, release);
   const name = render(template.unit);
-  const text = release ? render(template.text) : renderKeepingLines(template.text, syntax, render);
+  const text = release ? render(template.text) : renderKeepingLines(template.text, syntax, render, warn);
   parseUnit(name, text, `${name} (from ${source})`);
   return { name, text };
 }

@@ -7,6 +7,7 @@ import { mostSimilar } from "../util/similar.ts";
 import { readSettings } from "../util/text-file.ts";
 import { parseToml } from "../util/toml.ts";
 import { findTemplate, isShippedFile, readShipped } from "./find.ts";
+import { inexactKeys, quoteInexactNumbers } from "./numbers.ts";
 import { inferValues, variablesOf } from "./plain.ts";
 import { type RenderedUnit, renderTemplate } from "./render.ts";
 import { isTable, parseTemplate, type Settings, splitWarnings, type Template } from "./template.ts";
@@ -36,8 +37,9 @@ export async function renderArgument(
   const isShipped = await isShippedFile(`templates/${template.name}.njk`, template.text);
   const layers = await Promise.all([valuesFiles].flat().map((file) => readLayer(template, file)));
   const set = Array.isArray(sets) ? parseSets(sets) : (sets as Settings);
-  const settings = [...layers.map(({ values }) => values), set].reduce(merge);
-  const rendered = renderTemplate(template, settings);
+  const settings = [...layers.map(({ values }) => values), set].reduce(merge, {});
+  const joinWarnings = new Set<string>();
+  const rendered = renderTemplate(template, settings, undefined, (message) => joinWarnings.add(message));
   return {
     ...rendered,
     shipped: isShipped ? template : undefined,
@@ -45,6 +47,7 @@ export async function renderArgument(
     warnings: [
       ...layers.flatMap(({ warnings }) => warnings),
       ...(template.isPlain ? inferValues(template, settings).warnings : []),
+      ...(isShipped ? [] : joinWarnings),
       ...(isShipped ? [] : escapingWarnings(template, settings, rendered.text)),
       ...(isShipped && template.name === "instance@.service" ? literalWarnings(rendered.text) : []),
       ...splitWarnings(template.parameters, settings),
@@ -55,13 +58,15 @@ export async function renderArgument(
   };
 }
 
-/** Tables are merged key by key. Any other value is replaced. */
+/** Tables are merged key by key, and null removes a key. Any other value is replaced. */
 const merge = (base: Settings, overrides: Settings): Settings =>
   Object.fromEntries(
-    Object.entries({ ...base, ...overrides }).map(([name, value]) => {
-      const [before, after] = [base[name], overrides[name]];
-      return [name, isTable(before) && isTable(after) ? merge(before, after) : value];
-    }),
+    Object.entries({ ...base, ...overrides })
+      .filter(([, value]) => value !== null)
+      .map(([name, value]) => {
+        const [before, after] = [base[name], overrides[name]];
+        return [name, isTable(after) ? merge(isTable(before) ? before : {}, after) : value];
+      }),
   );
 
 /** What one values file contributes. */
@@ -74,7 +79,8 @@ interface Layer {
 
 /** A file may serve several templates, so keys that this one lacks are left out. A hook is for one template only. */
 async function readLayer(template: Template, file: string): Promise<Layer> {
-  const values = await valuesFor(template, file);
+  const { values: given, quoted } = await readValues(file);
+  const values = await valuesFor(template, file, given);
   const hook = `templates/hooks/${basename(file)}`;
   if (await isShippedFile(hook, (await readShipped(file)) ?? readSettings(file)))
     return { values, hook, warnings: [] };
@@ -88,6 +94,10 @@ async function readLayer(template: Template, file: string): Promise<Layer> {
       if (meant === undefined && used.length > 0) return [];
       return `the template does not use ${name} from ${file}${meant ? `; did you mean ${meant}?` : ""}`;
     });
+  for (const key of used.flatMap(([name, value]) => inexactKeys(name, value, quoted[name])))
+    warnings.push(
+      `the number ${key} in ${file} is not printed as it is written; put it in quotes to keep its digits`,
+    );
   return { values: Object.fromEntries(used), warnings };
 }
 
@@ -104,7 +114,7 @@ async function renderEarlier(
     const earlier = parseTemplate(template.source, text);
     const values = layers.map(({ hook, values }) => (hook ? parseToml(release[hook] ?? "") : values));
     try {
-      return renderTemplate(earlier, [...values, set].reduce(merge), release).text;
+      return renderTemplate(earlier, [...values, set].reduce(merge, {}), release).text;
     } catch (error) {
       // A release that refuses these parameters cannot have rendered the unit.
       if (error instanceof FlotillaError) return [];
@@ -129,20 +139,20 @@ export function parseSets(sets: readonly string[]): Settings {
 }
 
 /** A private copy of an earlier template lacks the parameters that today's hooks set, so it gets an earlier hook. */
-async function valuesFor({ parameters }: Template, file: string): Promise<Settings> {
+async function valuesFor({ parameters }: Template, file: string, values: Settings): Promise<Settings> {
   const fits = (settings: Settings): boolean => Object.keys(settings).every((name) => name in parameters);
-  const values = await readValues(file);
   if (fits(values) || (await readShipped(file)) === undefined) return values;
   const hooks = (await readReleases()).flatMap((release) => release[`templates/${file}`] ?? []);
   return hooks.map((text) => parseToml(text)).find(fits) ?? values;
 }
 
-/** From a file, or from one that ships: `hooks/redis-aof.toml`. */
-async function readValues(file: string): Promise<Settings> {
+/** From a file, or from one that ships: `hooks/redis-aof.toml`. `quoted` has strings in place of inexact numbers. */
+async function readValues(file: string): Promise<{ values: Settings; quoted: Settings }> {
   try {
     const text = (await readShipped(file)) ?? readSettings(file);
-    const content: unknown = /\.json$/i.test(file) ? JSON.parse(text) : parseToml(text);
-    if (isTable(content)) return { ...content };
+    const parse = /\.json$/i.test(file) ? JSON.parse : parseToml;
+    const content: unknown = parse(text);
+    if (isTable(content)) return { values: { ...content }, quoted: parse(quoteInexactNumbers(text)) };
   } catch (cause) {
     if (cause instanceof FlotillaError) throw cause;
     throw new FlotillaError("template-values-unreadable", `cannot read values from ${file}`, { cause });

@@ -156,6 +156,15 @@ export function readUntyped(name: string, input: unknown, at: string): unknown {
 
 function readValue(name: string, type: string, input: unknown, at: string): unknown {
   if (type === TABLE && isTable(input)) return readUntyped(name, input, at);
+  if (!textsIn(input).every(isLine))
+    throw new FlotillaError(
+      "template-parameter-invalid",
+      `${name} contains a line break or another control character`,
+      {
+        at,
+        hint: "specify a single line; for several lines, use a list and a loop",
+      },
+    );
   if (type === COMMAND) {
     const words = isLine(input) ? splitCommand(input) : input;
     return readValue(name, "string[]", words ?? null, at);

@@ -7,6 +7,8 @@ export type UseKind =
   | ("flag" | "test")
   /** It is the result of its own test, as in `name if name else "default"`. */
   | "selected"
+  /** It gives way to another value if it is false, as in `name or 5`. */
+  | "alternative"
   /** It is printed; it is compared with text, or passed to an operation on text. */
   | ("print" | "text")
   /** Only a number will do; a number or text will do, with different results. */
@@ -86,6 +88,8 @@ class Finder {
   private readonly running = new Set<Node>();
   /** Every reading of a variable so far. */
   private readonly read: Variable[] = [];
+  /** The variables on which the value of a local name depends. A test of that name tests them too. */
+  private readonly inputs = new Map<readonly Origin[], ReadonlySet<Variable>>();
 
   visit(node: Node | null | undefined, scope: Scope): readonly Origin[] {
     if (!node) return [];
@@ -113,9 +117,10 @@ class Finder {
       case "Not":
         return useAll("test", "boolean");
       case "Group":
+        return childrenOf(node).flatMap((child) => this.visit(child, scope));
       case "Or":
         // `name or "default"` selects text. It is a test only if its result is tested.
-        return childrenOf(node).flatMap((child) => this.visit(child, scope));
+        return [...this.use(node.left, "alternative", scope), ...this.visit(node.right, scope)];
       case "And":
         return this.visit(node.right, this.guardedBy(node.left, "test", scope));
       case "If":
@@ -139,7 +144,7 @@ class Finder {
       case "Is":
         return this.test(node, scope);
       case "Set": {
-        const origins = this.visit((node.value as Node | null) ?? node.body, scope);
+        const origins = this.bind(scope, () => this.visit((node.value as Node | null) ?? node.body, scope));
         for (const { value } of node.targets) scope.names.set(String(value), origins);
         return [];
       }
@@ -200,7 +205,10 @@ class Finder {
     const origins = scopes.flatMap((one) => this.visit(one.node, one));
     for (const name of new Set(scopes.flatMap(({ names }) => [...names.keys()])))
       if (scopes.some(({ names }) => names.get(name) !== scope.names.get(name)))
-        scope.names.set(name, [...new Set(scopes.flatMap((one) => this.lookUp(name, one)))]);
+        scope.names.set(
+          name,
+          this.bind(scope, () => scopes.flatMap((one) => this.lookUp(name, one))),
+        );
     return origins;
   }
 
@@ -215,11 +223,19 @@ class Finder {
     return this.visit(node.else_, scope);
   }
 
+  /** Evaluates the value of a local name, and records its inputs. */
+  private bind({ guards }: Scope, evaluate: () => readonly Origin[]): readonly Origin[] {
+    const before = this.read.length;
+    const origins = [...new Set(evaluate())];
+    this.inputs.set(origins, new Set([...guards, ...this.read.slice(before)]));
+    return origins;
+  }
+
   private lookUp(name: string, { names }: Scope): readonly Origin[] {
     const variable = this.variables.get(name) ?? { uses: [] };
     if (!names.has(name)) this.variables.set(name, variable);
     const origins = names.get(name) ?? [variable];
-    this.read.push(...origins.filter(isVariable));
+    this.read.push(...origins.filter(isVariable), ...(this.inputs.get(origins) ?? []));
     return origins;
   }
 
@@ -290,12 +306,12 @@ class Finder {
     const items = (): Origin[] => itemsOf(origins);
     const use = (kind: UseKind, used = origins): readonly Origin[] => record(used, kind, input, scope);
     if (name === "safe") return use("safe");
-    if (onNumbers.has(name)) use("arithmetic");
+    if (onNumbers.has(name)) record(origins, "arithmetic", input, scope, [], name);
     else if (onLists.has(name)) use("list");
     else if (name === "dictsort") use("table");
     else if (onAnything.has(name)) use("print");
     else use(onSequences.has(name) ? "sequence" : "text");
-    if (name === "sum" && args.length === 0) use("arithmetic", items());
+    if (name === "sum" && args.length === 0) record(items(), "arithmetic", input, scope, [], name);
     if (name === "split") return ["strings"];
     if (name === "join") use("print", items());
     if (/^(sort|reverse|select|reject|slice|concat)$/.test(name)) return origins;

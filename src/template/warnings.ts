@@ -2,6 +2,7 @@
 
 import { type Assignment, parseUnitFile } from "../core/unit/file.ts";
 import { splitWords } from "../core/unit/values.ts";
+import { quote, quoteExec } from "./filter.ts";
 import { namesUsedAs } from "./plain.ts";
 import { type Settings, type Template, textsIn } from "./template.ts";
 
@@ -18,7 +19,7 @@ export function escapingWarnings(template: Template, settings: Settings, text: s
       textsIn(input).flatMap((given) =>
         assignments.flatMap((assignment) => {
           const effect = reinterpretation(given, assignment);
-          return effect === undefined
+          return effect === undefined || isInOtherValue(given, assignment, settings)
             ? []
             : `systemd will ${effect} in the value of ${name} in ${assignment.key}=; use the filter ${filterFor(assignment.key)}, or safe if that is intended`;
         }),
@@ -26,6 +27,15 @@ export function escapingWarnings(template: Template, settings: Settings, text: s
     );
   return [...new Set(warnings)];
 }
+
+/** Whether the text occurs only as a part of other values, which a filter has escaped. */
+const isInOtherValue = (given: string, { value }: Assignment, settings: Settings): boolean =>
+  !textsIn(settings)
+    .filter((other) => other !== given)
+    .flatMap((other) => [quoteExec(other), quote(other)])
+    .filter((escaped) => escaped !== given && escaped.includes(given))
+    .reduce((rest, escaped) => rest.replaceAll(escaped, "\n"), value)
+    .includes(given);
 
 const isCommand = (key: string): boolean => /^Exec(Start|Stop|Reload|Condition)/.test(key);
 

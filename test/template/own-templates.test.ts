@@ -44,6 +44,7 @@ for (const [body, expected] of [
     "{% macro m() %}\nNice={% if 1 %}1{% endif %}\nUser=u\n{% endmacro %}\n{{ m() | trim }}\n",
     "Nice=1\nUser=u\n",
   ],
+  ["After=a {% if 1 %}\n{{ 'Wants=b' }}{% endif %}\n", "After=a \nWants=b"],
   ["Nice=1{% for k in ['User'] %}\n{{ k }}=u{% endfor %}\n", "Nice=1\nUser=u"],
   ["ExecStart=a \\\n{% if 1 %} -b \\{% endif %}\n -c\n", "ExecStart=a \\\n -b \\\n -c\n"],
   ["ExecStart=a \\\n{% if 0 %} -b{% endif %}\nUser=u\n", "ExecStart=a \\\n\nUser=u\n"],
@@ -123,7 +124,14 @@ for (const [body, sets, expected] of [
   ],
   ["{% if a is undefined %}{% set a = true %}{% endif %}{{ not a }}", "a=no", "true"],
   ["{{ a | default([]) | join(',') }}{{ 1 if a else 0 }}", "a=", "0"],
+  ["{{ 1 if a or b else 2 }} {{ a > 3 }}", "a=0 b=no", "2 false"],
+  ["{{ a.toFixed(1) }}{% if a %}{{ a }}{% endif %}", "a=0", "0.0"],
   // Text stays text.
+  ["{% set has = a and a != 'x' %}{% if has %}{{ a }}{% endif %}", "a=no", "no"],
+  ["{% set has = 0 %}{% if a %}{% set has = 1 %}{% endif %}{% if has %}{{ a }}{% endif %}", "a=no", "no"],
+  ["{% if a %}{{ a }}{% endif %} {{ a < 0 }}", "a=0", "0 false"],
+  ["{% if a %}{{ a * 60 }}{% endif %}", "a=0", "0"],
+  ["{{ a or 5 }} {{ b if b else 5 }} {{ a > 3 or b > 3 }}", "a=0 b=0", "0 0 false"],
   ["{% if not a %}{% set a = 'always' %}{% endif %}{{ a }}", "a=no", "no"],
   ["{% if a %}{% set b = a %}{% else %}{% set b = 10 %}{% endif %}{{ b }}", "a=0", "0"],
   ["{% set l = ['80'] %}{{ a in l }} {{ a < 1024 }}", "a=80", "true true"],
@@ -160,6 +168,7 @@ for (const [body, set, expected] of [
   ],
   ["{{ a | join }}{{ a | upper }}", "a=x", /a is used as a list.*join/],
   ["{{ a + 1 }}{{ a }}", "a=010", /a is used as a number.*float/],
+  ["{{ a }}", "a=1\n2", /a contains a line break/],
   ["{{ a * 2 }}", "a=1G", /:2: a="1G" is not a number/],
   ["{% for k, v in a %}{% endfor %}", "a=B=1", /a is used as a table.*--values/],
   ["{{ a }\nB=1", "a=1", /:2: expected variable end/],
@@ -202,6 +211,46 @@ test("a value whose type remains uncertain draws a warning", async () => {
     ["{% if a %}{{ a }}{% endif %}", "counts as true"],
   ])
     assert.match((await render(`A=${body}`, ["a=no"])).warnings.join(), expected);
+});
+
+test("a zero that must be a number draws a warning where it also selects text", async () => {
+  const { text, warnings } = await render("A={{ a or 5 }} {{ a + 1 }}", ["a=0"]);
+  assert.is(text, `${head}A=5 1`);
+  assert.match(warnings.join(), "a=0 counts as false");
+});
+
+test("a value that may be either an item or a setting draws a warning", async () => {
+  for (const start of ["Environment=A=1 ", "ExecStart=ssh -o ", "ExecStart=a \\\n", "# c "]) {
+    const body = `${start}{% if x %}\n{{ x }}\n{% endif %}\n`;
+    assert.match((await render(body, ["x=User=nobody"])).warnings.join(), "looks like a line of its own");
+    assert.equal((await render(body, ["x=B=2"])).warnings, []);
+  }
+});
+
+test("a value is not mistaken for a part of another, which is escaped", async () => {
+  const body = "Environment=A={{ a | quote }}\nExecStart=x {{ b | quoteExec }}\n";
+  assert.equal((await render(body, ['a=a"b', "b=a\\"])).warnings, []);
+});
+
+test("a number of a values file that loses its digits draws a warning", async () => {
+  for (const [name, text] of [
+    ["n.json", '{"a":1234567890123456789,"t":{"b":[1.5,1.10],"c":" 1.10 "},"unused":1.0}'],
+    ["n.toml", "a = 0.0000001 # it's\n[t]\nb = [1.5, 1.10]\nc = ' 1.10 '\nd = 07:00:00.50"],
+  ]) {
+    const { warnings } = await render("A={{ a }}{{ t.c }}", [], file(name, text));
+    assert.equal(
+      warnings.map((one) => /number (\S+) in .*quotes/.exec(one)?.[1]),
+      ["a", "t.b.1"],
+    );
+  }
+});
+
+test("null removes a key", async () => {
+  const files = [
+    file("1.json", '{"a":1,"t":{"A":1,"B":2,"C":null}}'),
+    file("2.json", '{"a":null,"t":{"A":null}}'),
+  ];
+  assert.is(await textOf("A={{ a | default(5) }} {{ t | dump }}", [], files), 'A=5 {"B":2}');
 });
 
 test("a standalone service that starts before the network does not also wait for it", () => {

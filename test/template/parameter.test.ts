@@ -39,7 +39,8 @@ test("a command is a list, or one text that is split into words", () => {
   assert.equal(words("/bin/sleep %i"), ["/bin/sleep", "%i"]);
   assert.equal(words(`/bin/sh -c 'sleep 1; exit'`), ["/bin/sh", "-c", "sleep 1; exit"]);
   assert.equal(words(["/bin/echo", "a b"]), ["/bin/echo", "a b"]);
-  for (const wrong of ["/bin/echo 'a", 7, "a\nb"]) assert.throws(() => words(wrong), /is not of type/);
+  for (const wrong of ["/bin/echo 'a", 7]) assert.throws(() => words(wrong), /is not of type/);
+  assert.throws(() => words("a\nb"), /contains a line break/);
 });
 
 test("what is wrong, and what to do", () => {
@@ -69,8 +70,8 @@ test("what is wrong, and what to do", () => {
     [
       { name: "a\nExecStart=/bin/sh" },
       "invalid",
-      'name="a\\nExecStart=/bin/sh" is not of type string',
-      "specify a single line, and set the parameter only once",
+      "name contains a line break or another control character",
+      "specify a single line; for several lines, use a list and a loop",
     ],
     [
       { name: ["a", "b"] },

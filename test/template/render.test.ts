@@ -142,7 +142,7 @@ test("without front matter, mistakes are refused all the same", () => {
     () => renderPlain("prot={{ port | default(80) }}{# {{ prot }} #}", { prot: "1" }),
     /unknown parameter: prot/,
   );
-  assert.throws(() => renderPlain("A={{ port }}", { port: "1\nB=2" }), /not of type string/);
+  assert.throws(() => renderPlain("A={{ port }}", { port: "1\nB=2" }), /contains a line break/);
   assert.throws(() => renderPlain("A={{ port }}", { port: "1\\" }), /backslash/);
 });
 
