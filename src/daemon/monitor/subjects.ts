@@ -87,8 +87,20 @@ export function subjectsOf(
   };
   const recent = state.events.filter(({ at }) => wallMs - at < AFTERMATH_MS);
   const changed = new Set(recent.filter(({ kind }) => plannedEvents.includes(kind)).map(({ unit }) => unit));
-  const isRebooting = machines.some((machine) => machine.isRebooting);
-  const hasRebooted = recent.some(({ kind }) => kind === "reboot-over");
+  const rebooting = machines.find(({ isRebooting }) => isRebooting)?.id;
+  const rebooted = recent.flatMap(({ kind, machine }) => (kind === "reboot-over" && machine ? machine : []));
+  /** Whether the unit or a copy of its data is on the machine, or the unit has left it for its reboot. */
+  const usesMachine = ({ name, observed, backup }: UnitView, id: string): boolean => {
+    const turn = state.events.findLast(({ kind, machine }) => kind === "reboot-turn" && machine === id);
+    const volume = [...state.syncVolumes.values()].find(({ unit }) => unit === name);
+    return (
+      [backup?.copiedTo?.id, volume?.primary.machine, volume?.secondary?.machine].includes(id) ||
+      observed.some(({ machine }) => machine.id === id) ||
+      (state.stays.get(name) ?? []).some(
+        ({ machine, left }) => machine === id && (!left || left.at >= (turn?.at ?? 0)),
+      )
+    );
+  };
 
   return {
     nameOf,
@@ -116,9 +128,15 @@ export function subjectsOf(
       const own = unitsOf(nameOf(unit));
       const isSaving = own.some(({ backupOf, observed }) => backupOf && observed[0]?.active === "activating");
       if (firstSnapshotKinds.includes(kind) && !view?.backup?.at && isSaving) return true;
-      if (isRebooting) return true;
+      const awaited = own.flatMap(({ startsAfter = "" }) => views.get(startsAfter) ?? []);
+      // Any machine may hold a repository, or a replica of a shared volume.
+      const isAffectedBy = (id: string): boolean =>
+        redundancyKinds.includes(kind) || [...own, ...awaited].some((one) => usesMachine(one, id));
+      if (rebooting !== undefined && isAffectedBy(rebooting)) return true;
       if (own.some(({ downSince, replication }) => downSince && !replication)) return false;
-      return hasRebooted || own.some(({ name, move, trial }) => move || trial || changed.has(name));
+      return (
+        rebooted.some(isAffectedBy) || own.some(({ name, move, trial }) => move || trial || changed.has(name))
+      );
     },
     isKnownGood: (name, topic) => {
       const host = machines.find((machine) => callMachine(machine) === name);

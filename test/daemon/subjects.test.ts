@@ -1,0 +1,36 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { subjectsOf } from "../../src/daemon/monitor/subjects.ts";
+
+const on = (machine, leftAt) => ({ machine, left: leftAt ? { at: leftAt } : null });
+const stays = new Map(
+  Object.entries({
+    pinned: [on("m1", 20)],
+    drained: [on("m1", 20), on("m2")],
+    mirrored: [on("m2")],
+    dependent: [on("m2")],
+    former: [on("m1", 5), on("m2")],
+    unrelated: [on("m2")],
+  }),
+);
+const syncVolumes = new Map([["data", { unit: "mirrored", primary: on("m2"), secondary: on("m1") }]]);
+const details = { dependent: { startsAfter: "pinned" } };
+const units = [...stays.keys()].map((name) => ({ name, type: "service", observed: [], ...details[name] }));
+
+for (const isRebooting of [true, false])
+  test(`a reboot explains only the outages of units that use the machine (under way: ${isRebooting})`, () => {
+    const events = [{ kind: "reboot-turn", machine: "m1", at: 10 }];
+    if (!isRebooting) events.push({ kind: "reboot-over", machine: "m1", at: 30 });
+    const { isExpected } = subjectsOf(
+      { units, machines: [{ id: "m1", isRebooting }, { id: "m2" }] },
+      { state: { events, stays, syncVolumes, newestData: new Map() }, catalog: { group: (name) => [name] } },
+      40,
+    );
+    for (const kind of ["primary-missing", "writes-blocked", "unit-waiting"])
+      assert.equal(
+        [...stays.keys()].filter((unit) => isExpected({ kind, unit })),
+        ["pinned", "drained", "mirrored", "dependent"],
+      );
+  });
+
+test.run();
