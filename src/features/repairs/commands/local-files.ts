@@ -23,8 +23,9 @@ const isDirectory = (path: string, stat = lstatSync): boolean =>
 
 function startTar(...args: string[]): Archiver {
   // macOS would add a file with the attributes of each file, and the user's options could permit absolute paths.
+  // Only GNU tar interprets backslashes in names, and only it reads TAR_OPTIONS.
   const child = spawn("tar", ["-f", "-", ...args], {
-    env: { ...process.env, COPYFILE_DISABLE: "1", TAR_OPTIONS: "" },
+    env: { ...process.env, COPYFILE_DISABLE: "1", TAR_OPTIONS: "--no-unquote" },
   });
   const stop = (): void => void child.kill();
   onExit(stop);

@@ -17,7 +17,7 @@ send_path() {
   exists "$1" || refuse "no such file or directory"
   [ ! -d "$1" ] || set -- "$(readlink -e "$1")"
   # Status 1 means that a file changed meanwhile, which tar has reported.
-  tar -c --sparse -C "${1%/*}/" -f - --no-unquote "./${1##*/}" || [ $? = 1 ]
+  tar -c --sparse --no-unquote -C "${1%/*}/" -f - "./${1##*/}" || [ $? = 1 ]
 }
 
 # receive_path PATH NAME file|directory. If PATH is a directory, the copy becomes its entry NAME.
@@ -120,7 +120,7 @@ send_saved() {
   exists "$root$2" || refuse "no such file or directory"
   parent=$(readlink -e "$root${2%/*}")
   case $parent/ in "$root"/*) ;; *) refuse "a symbolic link in the path leads out of the saved data" ;; esac
-  tar -c --sparse -C "$parent" -f - --no-unquote "./${2##*/}"
+  tar -c --sparse --no-unquote -C "$parent" -f - "./${2##*/}"
 }
 
 # send_btrfs COPIES ID PATH. The lock keeps btrfs-copy.sh from deleting the snapshot.

@@ -61,6 +61,12 @@ for (const [direction, copy] of Object.entries(directions)) {
       assert.is(tree("to"), expected);
     });
 
+  test(`${direction}: backslashes in paths are literal`, async () => {
+    shell("mkdir 'a\\n' 'b\\t'; echo new >'a\\n/f\\n'");
+    for (const source of ["a\\n/f\\n", "a\\n"]) assert.is(await copy(source, "b\\t"), "");
+    assert.is(String(shell("cat 'b\\t/f\\n' 'b\\t/a\\n/f\\n'")), "new\nnew\n");
+  });
+
   test(`${direction}: a merge keeps other files and the mode of the target`, async () => {
     shell("mkdir to/sub; touch to/sub/other; chmod 710 to");
     assert.is(await copy("from/.", "to"), "");
