@@ -12,11 +12,15 @@ export async function maintainFirewall(
   const ranges = [publicPorts, filteredPorts].map((ports) =>
     ports.map(({ protocol, first, last }) => `${protocol}:${first}:${last}`),
   );
+  const stdin = shellScript("features/containers/scripts/firewall.sh", { FILES: filesDirectory });
   const { stdout } = await runScript(connection, {
     shell: "sh",
     text: shellScript("features/containers/scripts/firewall-start.sh"),
-    args: [[...ranges, privatePorts, machines].map((words) => words.join(" ")).join("\n")],
-    stdin: shellScript("features/containers/scripts/firewall.sh", { FILES: filesDirectory }),
+    args: [
+      [...ranges, privatePorts, machines].map((words) => words.join(" ")).join("\n"),
+      String(Buffer.byteLength(stdin)),
+    ],
+    stdin,
     limitMs: 30_000,
     failure: { code: "port-check-failed" },
   });

@@ -126,6 +126,8 @@ install_image() {
   scratch=$root/$1/.image
   rm -rf "$scratch" && mkdir -m 700 "$scratch"
   cat >"$scratch/podman.sh"
+  # A channel that opens too late has no input, and an empty script would succeed.
+  [ -s "$scratch/podman.sh" ] || fail artifact-failed "the transfer was incomplete"
   for hash; do [ -e "$scratch/$hash" ] || ln "$root/$hash/.file" "$scratch/$hash"; done
   manifest "$@" >"$scratch/manifest.json"
   recover_pulls

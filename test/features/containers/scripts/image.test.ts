@@ -32,14 +32,21 @@ test.before.each(() => {
   mkdirSync(`${store}/${id}`, { recursive: true });
   for (const file of [`${store}/${id}/.file`, `${state}/log`]) writeFileSync(file, "");
 });
-const install = () =>
-  imageInstaller.install(localStore(store), {
+const install = (target = localStore(store)) =>
+  imageInstaller.install(target, {
     artifact: bundleOf({ reference: "r.test/web", id, layers: [] }),
     unit: generated("r.test/web"),
   });
 const steps = () => readFileSync(`${state}/log`, "utf8").trim().split("\n");
 
 test("an image counts as installed only when Podman's storage is synced", async () => {
+  await install();
+  assert.equal(steps(), ["pull", "sync"]);
+});
+
+test("a command that gets no input installs nothing", async () => {
+  const withoutInput = { run: (text, words) => localStore(store).run(text, words, Buffer.alloc(0)) };
+  assert.match((await install(withoutInput).catch(String)) ?? "", "the transfer was incomplete");
   await install();
   assert.equal(steps(), ["pull", "sync"]);
 });
