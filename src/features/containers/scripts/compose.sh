@@ -35,6 +35,7 @@ recall_addresses() {
 
 # note_addresses CONTAINER, unless it has exited already.
 note_addresses() {
+  stop_with_unit "$1"
   # shellcheck disable=SC2016 # a Go template
   podman container inspect --format '{{range $name, $one := .NetworkSettings.Networks}}{{println $name $one.IPAddress}}{{end}}' "$1" 2>/dev/null |
     while read -r network address; do

@@ -4,7 +4,7 @@ import { shellScript } from "../../../util/shell-script.ts";
 const DISPATCH = '"$@"\n';
 const EARLIER_LIMIT = "\nTimeoutStartSec=2h\n";
 /** Raise it when the scripts change, so that they are installed again. */
-const VERSION = 1;
+const VERSION = 2;
 
 /**
  * The script of release 0.6.0 killed a container that was slow to become healthy. Today's functions override its own on the

@@ -1,11 +1,16 @@
 # shellcheck shell=sh
 # The start and the end of a container of a Compose project. These functions are part of compose.sh.
 
+# stop_with_unit CONTAINER is for ExecStartPost=. systemd skips ExecStop= for a unit that has not finished its start.
+stop_with_unit() {
+  started_container=$1
+  trap 'podman stop --ignore "$started_container" >/dev/null; exit' TERM
+}
+
 # await_health CONTAINER SECONDS waits as long as the container runs, because a failure would make systemd kill it, perhaps in the
 # middle of an import. After SECONDS the start counts as late.
 await_health() {
-  # systemd skips ExecStop= for a unit that has not finished its start.
-  trap 'podman stop --ignore "$1" >/dev/null; exit' TERM
+  stop_with_unit "$1"
   late=$(($(date +%s) + $2))
   limit=$(podman container inspect --format '{{with .Config.Healthcheck}}{{if ne (index .Test 0) "NONE"}}{{.Timeout.Seconds}}{{end}}{{end}}' "$1") ||
     fail "$1 has exited before it was healthy"

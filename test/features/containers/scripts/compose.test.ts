@@ -152,6 +152,11 @@ test("the wait for health fails if the container has exited or has no check", ()
   assert.match(call("await_health", "db", "9"), /^1 db has no health check/);
 });
 
+test("a stop during the last step of a start stops the container", () => {
+  usePodman(`case $1 in stop) echo "$*" >&2 ;; *) kill $PPID ;; esac`);
+  assert.match(call("note_addresses", "web"), /stop --ignore web$/);
+});
+
 test("the leader replaces the wait of release 0.6.0", async () => {
   const text = (await readReleases()).map(composeScript).find(Boolean);
   const record = {
