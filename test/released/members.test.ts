@@ -25,7 +25,7 @@ import { until } from "../core/raft/loopback.ts";
 import { createLife } from "../tools/sim/clock.ts";
 import { createSimulatedNetwork } from "../tools/sim/network.ts";
 import { lacking } from "./lacking.ts";
-import { type Release, releases, releasesWith } from "./release.ts";
+import { clusters, type Release, releases, releasesWith, withSyncVolume } from "./release.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "flotilla-released-"));
 process.once("exit", () => rmSync(directory, { recursive: true }));
@@ -157,8 +157,8 @@ async function expectLeaderListings({ text }: Release, leader: Leader): Promise<
   );
 }
 
-for (const release of releases)
-  for (const name of ["m1", "m2", "m3"])
+for (const release of clusters)
+  for (const name of release === withSyncVolume ? ["m3"] : ["m1", "m2", "m3"])
     test(`${release.commit}: the data directory of ${name} opens whole`, async () => {
       const member = await open(release, name, "alone");
       await until("everything agreed on is applied", () => {

@@ -23,5 +23,15 @@ export const releases = [
   latest,
 ];
 
+/** A second cluster of 0.7.0, with a mirrored synchronous volume. Its only member is m3. */
+export const withSyncVolume = recorded(
+  "ece27a8-sync",
+  "0.7.0",
+  "c3226101-0e5f-44d5-8231-de37f1fbf675",
+  24,
+  2,
+);
+export const clusters = [...releases, withSyncVolume];
+
 /** The releases of which this file was recorded. */
 export const releasesWith = (name: string) => releases.filter(({ path }) => existsSync(path(name)));

@@ -15,9 +15,9 @@ import { silentLog } from "../../src/util/log.ts";
 import { until } from "../core/raft/loopback.ts";
 import { programArguments } from "../runner/compiled.ts";
 import { lacking } from "./lacking.ts";
-import { releases, releasesWith } from "./release.ts";
+import { clusters, releasesWith } from "./release.ts";
 
-for (const { commit, version, index, term, path, listed, state } of releases)
+for (const { commit, version, index, term, path, listed, state } of clusters)
   test(`${commit}: snapshot show lists the contents of the cluster`, () => {
     const asked = [...programArguments("src/cli/main.ts"), "snapshot", "show", path("snapshot"), "--json"];
     const shown = JSON.parse(execFileSync(process.execPath, asked, { encoding: "utf8" }));
@@ -40,7 +40,7 @@ for (const { commit, version, index, term, path, listed, state } of releases)
     assert.equal(idsOf(shown.machines), idsOf(listed("machines")));
   });
 
-for (const { commit, path, state } of releases)
+for (const { commit, path, state } of clusters)
   test(`${commit}: a restored cluster has everything, and waits for the machines`, async () => {
     const directory = mkdtempSync(join(tmpdir(), "flotilla-restored-"));
     // A cluster of one without its leader's work: so nobody goes to the machines.
@@ -58,6 +58,7 @@ for (const { commit, path, state } of releases)
       rebootRound: _,
       rollouts: __,
       replicaSets = [],
+      syncVolumes = [],
       ...kept
     } = state();
     const now = JSON.parse(replica.snapshot());
@@ -70,6 +71,9 @@ for (const { commit, path, state } of releases)
       { data, secret, directory, seats, primary: null },
     ]);
     assert.equal(lacking(sets, now.replicaSets), []);
+    // A volume may have changed its primary since the snapshot.
+    const volumes = syncVolumes.map(([name, volume]) => [name, { ...volume, isUnconfirmed: true }]);
+    assert.equal(lacking(volumes, now.syncVolumes), []);
     assert.is(now.format, formats.max);
     assert.ok(now.cluster !== cluster && now.generation > generation && format <= now.format);
     assert.is(now.restored.from, cluster);
