@@ -48,7 +48,8 @@ export const sharingFiles = inFolder(
 /** Nothing runs beside these: they time the fence, need an idle host, or inspect all rigs of the host. */
 export const solitaryFiles = inFolder(
   "test/e2e",
-  "failover/lease failover/leader-change machine/kernel machine/rig storage/sync-wireguard units/resolver",
+  `cluster/upgrade-sync failover/lease failover/leader-change machine/guest-agent machine/kernel machine/rig
+  storage/sync-wireguard units/resolver`,
 );
 
 /** These import TypeScript by an absolute path, so `npm test` runs them under tsx instead of compiling them. */
