@@ -14,7 +14,7 @@ import { acknowledgements, audit, untilWriting, WRITER, writerUnit } from "../fi
 
 skipFileIf(rigAvailable());
 const { rig, old, current, clusterFile, cluster } = await openFormerRelease(import.meta.url, [], () =>
-  openSyncRig({ name: "test-upgrade-sync", uml: "testing" }, 2),
+  openSyncRig({ name: "test-upgrade-sync" }, 2),
 );
 const site = { cluster, workers: rig.machines.slice(0, 2), members: rig.machines.slice(2) };
 test.after(() => rig.down());

@@ -5,17 +5,16 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { renderArgument } from "../../../src/template/settings.ts";
 import { shellScript } from "../../../src/util/shell-script.ts";
-import { installPackages } from "../../tools/rig/install.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";
-import { umlPackage, umlPackages } from "../../tools/rig/uml.ts";
+import { prepareUml, umlPackages } from "../../tools/rig/uml.ts";
 import { until } from "../../tools/story/telling.ts";
 
 // Drives engine.sh in the leader's place, on real DRBD. Each case begins with a new volume, mirrored from m1 to m2, and a writer.
 
-await installPackages(console.log, [umlPackage]);
+await prepareUml(console.log, { uml: "testing" });
 const rig = await openTestRig(import.meta.url, {
-  ...{ machines: 3, diskGb: 8, kernels: ["own", "own", "own"] },
+  ...{ machines: 3, diskGb: 8, kernels: ["own", "own", "own"], uml: "testing" },
   packages: [...umlPackages, "drbd-utils", "xfsprogs"],
 });
 const [m1, m2, m3] = rig.machines as [Machine, Machine, Machine];
