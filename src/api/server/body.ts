@@ -2,6 +2,7 @@ import type { IncomingMessage } from "node:http";
 import { z } from "zod";
 import { FlotillaError } from "../../util/error.ts";
 import { expectManyBuffers } from "../../util/heap.ts";
+import { decodeText } from "../../util/text-file.ts";
 
 // Parsing and validation cannot be interrupted for a lease renewal, so their cost is bounded beforehand.
 
@@ -55,7 +56,7 @@ export function parseJson(body: Buffer, message = "the request body is not valid
     );
   try {
     // JSON accepts any line endings, and converting millions of them would take seconds.
-    return JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(body));
+    return JSON.parse(decodeText(body, "the request").replace(/^\uFEFF/, ""));
   } catch (cause) {
     throw new FlotillaError("body-malformed", message, { cause });
   }
