@@ -130,12 +130,8 @@ export async function deliverArtifacts(
   for (const [hash, uses] of byHash) if (!artifacts.uses.isInUse(hash)) artifacts.uses.reserve(hash, uses);
   artifacts.look(view.state.machines.keys(), "machines");
   const pause = (): Promise<void> => artifacts.uses.keepReserved(() => sleep(clock, POLL_MS));
-  const [untilMs, reconnectedMs] = [clock.now() + limitMs, clock.now() + REQUIRE_MS];
+  const untilMs = clock.now() + limitMs;
   for (; ; await pause()) {
-    // An overloaded leader can lose all its connections for a moment.
-    const phases = [...leader.controllers.values()].map(({ phase }) => phase);
-    if (phases.length > 0 && phases.every((phase) => phase === "away") && clock.now() < reconnectedMs)
-      continue;
     await artifacts.uses.keepReserved(() => untilAnyReachable(leader));
     const deliveries = [...byHash].flatMap(([hash, uses]) => deliveriesOf(leader, hash, uses));
     const isSettled = deliveries.every(({ pending }) => pending.length === 0);
