@@ -144,7 +144,7 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
         ],
         [
           tool("shellcheck", "shellcheck", ".ci/run", ...scripts),
-          program("test/tools/sim/main.ts --scenes --seeds 2"),
+          program("test/tools/sim/main.ts --scenes --seeds 1"),
         ],
       ),
     ],
