@@ -33,4 +33,19 @@ for (const isRebooting of [true, false])
       );
   });
 
+test("the failure of a service that the user has stopped needs no notification", () => {
+  const isNotified = (own, ...others) => {
+    const units = [{ name: "a", type: "service", desired: "loaded", ...own }, ...others];
+    const catalog = { group: () => units.map(({ name }) => name) };
+    const view = { state: { events: [], newestData: new Map() }, catalog };
+    return Boolean(subjectsOf({ units, machines: [] }, view, 0).classify({ kind: "unit-failed", unit: "a" }));
+  };
+  const socket = { name: "a.socket", type: "socket", desired: "launched" };
+  assert.not(isNotified({}));
+  assert.not(isNotified({ compose: { project: "p" } }, { name: "p", type: "service", desired: "launched" }));
+  assert.ok(isNotified({ desired: "launched" }));
+  assert.ok(isNotified({ runsOnce: true }));
+  assert.ok(isNotified({}, socket));
+});
+
 test.run();

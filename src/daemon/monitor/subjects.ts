@@ -54,6 +54,14 @@ const plannedEvents = ["submitted", "replaced", "desired", "moving", "promoted"]
 /** A backup that planned work has interrupted stays failed until its next run. */
 const AFTERMATH_MS = 120_000;
 
+/** Many services end with an error when they are stopped. But another unit may have started one that is only loaded. */
+function isStoppedByUser(unit: UnitView, group: readonly UnitView[]): boolean {
+  if (unit.type !== "service" || isLaunched(unit) || unit.runsOnce || unit.isGlobal) return false;
+  const mayStartIt = (other: UnitView): boolean =>
+    isLaunched(other) && !other.partOf && other.type !== "mount";
+  return projectOf(unit) !== undefined || !group.some(mayStartIt);
+}
+
 export function subjectsOf(
   { units, machines }: ClusterView,
   { state, catalog }: View,
@@ -116,6 +124,7 @@ export function subjectsOf(
       const [name, view] = [nameOf(unit), views.get(unit)];
       const isStopped = (): boolean => !unitsOf(name).some((one) => isLaunched(one) && one.type !== "timer");
       if (redundancyKinds.includes(kind)) return isStopped() ? undefined : { name, topic: "redundancy" };
+      if (kind === "unit-failed" && view && isStoppedByUser(view, unitsOf(name))) return undefined;
       // A failed job is no outage, and a replica set reports its own outages.
       if (!outageKinds.includes(kind) || (view && !view.isTemplate && !isLaunched(view)))
         return { name, topic: kind };
