@@ -104,7 +104,16 @@ export function startSsh(
   };
   signal.addEventListener("abort", stop);
   onExit(stop);
-  child.once("close", () => signal.removeEventListener("abort", stop));
+  // SIGHUP skips the exit hooks, and an orphaned ssh would keep its remote command running.
+  const hangUp = (): void => {
+    stop();
+    process.kill(process.pid, "SIGHUP");
+  };
+  process.setMaxListeners(0).once("SIGHUP", hangUp);
+  child.once("close", () => {
+    signal.removeEventListener("abort", stop);
+    process.off("SIGHUP", hangUp);
+  });
   return child;
 }
 
