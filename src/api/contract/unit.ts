@@ -141,6 +141,7 @@ const observed = z
       .describe(
         "the progress of the last requested start of a launched unit; `done` covers both success and failure",
       ),
+    isCrashing: z.literal(true).optional().describe("it has crashed repeatedly, last within 20 s"),
   })
   .describe("the systemd state of a unit on one machine; `unknown` while the machine is unreachable");
 export const reason = z

@@ -313,7 +313,11 @@ function observe(
     if (text === undefined) return [];
     const { load, active, sub } = state ?? { load: "loaded", active: "inactive", sub: "dead" };
     const start = startOn(leader.view.state, name, machine.id, observedUnits.of(name));
-    const more = { ...sinceOf(state?.sinceUs), ...(start === undefined ? {} : { start }) };
+    const more = {
+      ...sinceOf(state?.sinceUs),
+      ...(start === undefined ? {} : { start }),
+      ...(leader.crashes.isCrashing(name, machine.id) ? { isCrashing: true as const } : {}),
+    };
     return [{ machine: refer(machine), load, active, sub, ...more }];
   });
 }

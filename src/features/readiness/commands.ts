@@ -360,7 +360,8 @@ const describeData = (group: GroupLossView): string[] =>
 type Finding = WhyAnswer & { readonly log: readonly string[] };
 
 const isFailing = (unit: UnitView): boolean =>
-  servingStatusOn(unit, mainObservation(unit)).state === "failed";
+  servingStatusOn(unit, mainObservation(unit)).state === "failed" ||
+  serviceStateOn(unit, mainObservation(unit)) === "crashing";
 
 async function examine(session: Session, name: string): Promise<Finding> {
   const answer = await session.client.call("GET /v1/units/:name/why", { path: { name } });

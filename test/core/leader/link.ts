@@ -45,7 +45,7 @@ export interface FakeMachine {
   /** Why the distribution wants a reboot, and why the machine refuses one. */
   readonly needs: { reboot?: string; refusal?: string };
   /** `active` may end in `/SUB`. `auto-restart`: systemd waits to start it again. `run`: and with that a run of it has ended so. */
-  become(unit: string, active: string, run?: Run): void;
+  become(unit: string, active: string, run?: Run, more?: object): void;
 }
 
 const nas = new Map<string, Directory>();
@@ -87,10 +87,10 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     const [state = "", sub = state] = (active.get(name) ?? "inactive").split("/");
     return { name, load: "loaded", active: state === "auto-restart" ? "activating" : state, sub };
   };
-  const become = (unit: string, state: string, run?: Run): void => {
+  const become = (unit: string, state: string, run?: Run, more = {}): void => {
     active.set(unit, state);
     if (run) runs.set(unit, run);
-    for (const listener of listeners) listener({ ...stateOf(unit), ...(run ? { run } : {}) });
+    for (const listener of listeners) listener({ ...stateOf(unit), ...(run ? { run } : {}), ...more });
   };
   const act = async <T>(what: string, run: () => T): Promise<T> => {
     if (life.reason) throw life.reason;

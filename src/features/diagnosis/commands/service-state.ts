@@ -30,7 +30,7 @@ export function serviceStateOn(unit: UnitView, on: Observed | undefined): Servic
     if (!isLaunched) return "stopped";
     return on?.start === "done" && unit.pending === null && unit.reasons.length === 0 ? "exited" : "waiting";
   }
-  if (unit.health?.code === "crash-loop" && !unit.isGlobal) return "crashing";
+  if (on.isCrashing || (unit.health?.code === "crash-loop" && !unit.isGlobal)) return "crashing";
   if (on.active === "activating") return "starting";
   if (on.active === "deactivating") return "stopping";
   return on.sub === "exited" ? "exited" : "running";

@@ -1,7 +1,12 @@
 import "../../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { isCrashLoop, type ShortRun, steadyMs, withRun } from "../../../../src/features/health/controller.ts";
+import {
+  isCrashLoop,
+  type ShortRun,
+  steadyMs,
+  withRun,
+} from "../../../../src/features/health/controller/crashes.ts";
 
 const second = 1_000;
 const minute = 60 * second;

@@ -1,7 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
-import { createCrashLoopDetector } from "../../../../src/features/health/controller.ts";
+import { serviceStateOn } from "../../../../src/features/diagnosis/commands/service-state.ts";
+import { createCrashLoopDetector } from "../../../../src/features/health/controller/crashes.ts";
 import type { HealthCheck } from "../../../../src/features/health/options.ts";
 import { failuresCheck } from "../../../../src/features/health/scripts.ts";
 import { silentLog } from "../../../../src/util/log.ts";
@@ -47,6 +48,25 @@ test("a service that dies every 2 s is unhealthy until it runs steadily, without
   await pass(20_000);
   assert.is(events("healthy").length, 1);
   assert.is(health(), null);
+});
+
+test("a service is shown as crashing from its second crash, also while it starts again", async () => {
+  const { leader, machines, pass } = await dying("", ["m1"], []);
+  const states = [];
+  const note = async (state, ms) => {
+    machines.m1.become(unit, state);
+    await pass(ms);
+    const view = viewUnit(leader, unit);
+    states.push(serviceStateOn(view, view.observed[0]));
+  };
+  for (let crashes = 1; crashes <= 2; crashes++) {
+    machines.m1.become(unit, "auto-restart", undefined, { crash: { result: "exit-code", status: 3 } });
+    await pass(100);
+    await note("activating", 12_000);
+  }
+  await note("active", 2_000);
+  await note("active", 20_000);
+  assert.equal(states, ["starting", "crashing", "crashing", "running"]);
 });
 
 test("what is stopped fails no more", async () => {
