@@ -65,9 +65,13 @@ function startArchiver({ session, options }: Copy, machine: MachineView, words: 
 
 /** Resolves when both ends have succeeded. The failure of one also breaks the other, so only the first is reported. */
 async function stream(copy: Copy, from: Archiver, to: Archiver, total?: number): Promise<void> {
-  const whole = total === undefined ? "" : ` of ${formatSize(total)}`;
+  // The archive is somewhat larger than the files.
+  const amount = (): string =>
+    total === undefined
+      ? formatSize(copy.bytes)
+      : `${formatSize(Math.min(copy.bytes, total))} of ${formatSize(total)}`;
   const ticker = setInterval(
-    () => showProgress(copy.bytes > 0 ? `Copying: ${formatSize(copy.bytes)}${whole}` : "Opening the files"),
+    () => showProgress(copy.bytes > 0 ? `Copying: ${amount()}` : "Opening the files"),
     PROGRESS_MS,
   );
   from.stdin.end();

@@ -26,6 +26,7 @@ async function runCommand(
   command: Command,
 ): Promise<void> {
   const options = command.optsWithGlobals<Options>();
+  if (words.length === 0 && !options.entrypoint) throw usageError("no command given");
   // The entry point of a container may take options, but no program is named like one.
   if (mode === "exec" && words[0]?.startsWith("-"))
     throw usageError(`${words[0]} is not a command`, "put the options of flotillactl before the unit's name");
@@ -84,7 +85,10 @@ const defineAs =
   (command: Command): void => {
     command
       .argument("<unit>", "service, instance of a template, or PROJECT-SERVICE of a Compose project")
-      .argument("<command...>", "program and its arguments, which no shell interprets")
+      .argument(
+        mode === "run" ? "[command...]" : "<command...>",
+        "program and its arguments, which no shell interprets",
+      )
       .option("--machine <machine>", "for a global unit: the machine on which to run the command")
       .option(
         "-u, --user <user[:group]>",
@@ -108,6 +112,12 @@ ssh, and need root or sudo on the machine.`,
       )
       .action((unit: string, words: string[], _: unknown, self: Command) =>
         runCommand(mode, unit, words, self),
+      );
+    if (mode === "run")
+      command.option(
+        "--entrypoint <program>",
+        "replace the entry point of the container's image",
+        matching(/./, "a program"),
       );
   };
 

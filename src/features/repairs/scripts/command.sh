@@ -1,11 +1,11 @@
 # shellcheck shell=bash
 # Runs a command in (exec) or beside (run) a service, as a transient unit. A drop-in gives that unit the service's own lines, so
 # systemd reads the secrets, and the fence of an exclusive service covers it.
-# Arguments: USER DIRECTORY VARIABLES MODE SERVICE NAME --pty|--pipe COUNT WORDS START_SCRIPT WATCH_SCRIPT SSH_CLIENT. The first
-# three may be empty. DIRECTORY, WORDS and each line of VARIABLES are quoted for ExecStart=.
-user=$1 workdir=$2 variables=()
-[ -z "$3" ] || mapfile -t variables <<<"$3"
-shift 3
+# Arguments: ENTRYPOINT USER DIRECTORY VARIABLES MODE SERVICE NAME --pty|--pipe COUNT WORDS START_SCRIPT WATCH_SCRIPT SSH_CLIENT.
+# The first four may be empty. ENTRYPOINT, DIRECTORY, WORDS and each line of VARIABLES are quoted for ExecStart=.
+entrypoint=$1 user=$2 workdir=$3 variables=()
+[ -z "$4" ] || mapfile -t variables <<<"$4"
+shift 4
 mode=$1 unit=$2 name=$3 io=$4 count=$5 words=$6
 directory=@UNITS@/$name.service.d permit=@FILES@/$unit/$name not_active=3
 export LC_ALL=C SYSTEMD_PAGER='' SYSTEMD_COLORS=0 SYSTEMD_ADJUST_TERMINAL_TITLE=0 SYSTEMD_TINT_BACKGROUND=0
@@ -152,7 +152,8 @@ pid=${shown[MainPID]} root=${shown[RootDirectory]}${shown[RootImage]}
 verb=$mode
 if [ "$mode $pid" = 'cp 0' ]; then mode=run; elif [ "$mode" = cp ]; then mode='exec'; fi
 [ "$mode $pid" != 'exec 0' ] ||
-  refuse $not_active "$unit has no running process on $HOSTNAME" "start the unit, or use flotillactl run"
+  refuse $not_active "$unit has no running process on $HOSTNAME" \
+    "flotillactl why $unit shows whether it is stopped or crashing; flotillactl run works in both cases"
 
 settings=() steps=() asserts=() lease='' start='' start_record='' is_container='' is_repair='' prepares=''
 [ "$mode" = exec ] || [[ $pid != 0 && ${shown[DynamicUser]} != yes ]] || prepares=yes
@@ -166,6 +167,7 @@ for line in "${asserts[@]}"; do
   [ -e "${line#*=}" ] || refuse $not_active "$unit is stopped or leaving $HOSTNAME, so its data may not be changed there" \
     "flotillactl why $unit shows its state"
 done
+[[ $is_container || ! $entrypoint ]] || words="$entrypoint $words"
 # su leaves the cgroup through pam_systemd.
 [[ ! $lease || $is_container || ! $words =~ ^\"([^\"]*/)?(su|run0|systemd-run)\" ]] ||
   refuse 1 "${BASH_REMATCH[2]} would escape the fence of the exclusive unit $unit" "to change the user, use runuser -u USER -- COMMAND"
@@ -180,6 +182,7 @@ starter="/bin/bash $directory/start.sh"
 if [ "$is_container" ]; then
   locks=$(printf '/run/%s-pause ' "${unit%.service}" "${required[@]%.service}")
   overrides="${user:+--user $user} ${workdir:+--workdir $workdir} ${variables[*]/#/--env }" access=$io
+  overrides+=${entrypoint:+ --entrypoint $entrypoint}
   [ "$verb" != cp ] || access=--copy
   command="$starter $mode $name $access $pid '${locks//\\/\\\\}' $count $words $overrides ${start#"${start%%[!-+!]*}"}"
   # conmon stays as long as the process in the container, which watch.sh finds through it.

@@ -17,6 +17,7 @@ export interface UnitCommand {
 
 /** What the command does not take from its service. */
 export interface Overrides {
+  readonly entrypoint?: string;
   readonly user?: string;
   /** NAME=VALUE. */
   readonly env?: readonly string[];
@@ -50,7 +51,7 @@ export const asRoot = (words: readonly string[]): string[] => [
 /** The command line that runs it on the unit's machine. */
 export function unitCommandLine(
   { mode, unit, id, hasTerminal, words }: UnitCommand,
-  { user = "", env = [], workdir }: Overrides = {},
+  { entrypoint, user = "", env = [], workdir }: Overrides = {},
 ): string[] {
   const values = {
     UNITS: unitDirectory,
@@ -61,6 +62,7 @@ export function unitCommandLine(
   };
   const script = (name: string): string => shellScript(`features/repairs/scripts/${name}.sh`, values);
   const args = [
+    entrypoint === undefined ? "" : execWord(entrypoint),
     ...[user, workdir === undefined ? "" : execWord(workdir), env.map(execWord).join("\n")],
     ...[mode, unit, `${commandPrefix}${id}`, hasTerminal ? "--pty" : "--pipe"],
     ...[String(words.length), words.map(execWord).join(" ")],

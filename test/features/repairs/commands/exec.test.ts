@@ -56,7 +56,13 @@ test("the options of Compose reach the machine, also in a group of flags", async
   }
 });
 
+test("an entry point needs no command", async () => {
+  await ctl("run", "--entrypoint", "sh", "blog-db");
+  assert.match(server.commands.pop() ?? "", /"sh"\S* \S+ \S+ \S+ run blog-db.service \S+ --pipe 0 /);
+});
+
 for (const [line, message] of Object.entries({
+  "run blog-db": "no command given",
   "run -w x blog-db ls": "an absolute path",
   "run -u a:b:c blog-db ls": "USER or USER:GROUP",
   "run -e =x blog-db ls": "NAME=VALUE",
