@@ -86,8 +86,8 @@ export async function renderCompose(path: string, { output, diff }: Options): Pr
 async function readRendered(output: string | undefined): Promise<Map<string, string>> {
   const units = new Map<string, string>();
   if (output === undefined || !existsSync(join(output, "/"))) return units;
-  for (const name of readdirSync(output).filter(isQuadlet))
-    units.set(serviceOf(name), (await readText(join(output, name))) ?? "");
+  for (const name of readdirSync(output).filter(isUnit))
+    units.set(isQuadlet(name) ? serviceOf(name) : name, (await readText(join(output, name))) ?? "");
   return units;
 }
 

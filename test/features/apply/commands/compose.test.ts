@@ -216,6 +216,16 @@ test("a project that 0.6.0 deployed converts as it did then", ({ place }) => {
   assert.equal(earlierFiles(place("shop")).sort(), rendered.sort());
 });
 
+test("a project of 0.7.0 converts as it did then", async ({ place, run }) => {
+  const archive = fileURLToPath(new URL("../../../released/ece27a8-compose-render.tar.gz", import.meta.url));
+  execFileSync("tar", ["-xpf", archive, "--strip-components=1", "-C", place(".")]);
+  const lines = (await run(0, "render shop/compose.yaml -o rendered")).split("\n");
+  const changed = lines.filter((line) => / (updated|created)$/.test(line) && !line.includes("prepare.sh"));
+  assert.equal(changed, []);
+  assert.match(lines.join("\n"), "shop-db.container unchanged");
+  assert.match(await run(0, "render shop/compose.yaml"), "X-ComposeGeneration=3\n");
+});
+
 test("a project that 0.6.0 deployed is recognized, and does not restart", async ({
   write,
   run,

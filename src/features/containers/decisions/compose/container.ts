@@ -1,7 +1,6 @@
 import { isUnitName } from "../../../../core/unit/name.ts";
 import { pauseLockOf } from "../../../datasets/options/data.ts";
 import type { Dependency } from "./dependencies.ts";
-import { keepsEarlierForm } from "./earlier.ts";
 import { imageOf } from "./images.ts";
 import { type Project, readSource } from "./load.ts";
 import type { Mount } from "./mounts.ts";
@@ -54,7 +53,7 @@ export function replicasOf(service: Value): number | undefined {
 export function convertService(around: Surroundings, name: string, service: Value): Container {
   const { project, dependencies, writable } = around;
   const replicas = around.replicas.get(name);
-  const unit = new UnitWriter(project.name, `${project.name}-${name}`);
+  const unit = new UnitWriter(project, `${project.name}-${name}`);
   const image = imageOf(project, name, service.check("service"));
   const ownName = service.get("container_name").text(forms.name);
   const container = replicas === undefined ? (ownName ?? unit.stem) : `${unit.stem}-%i`;
@@ -91,7 +90,7 @@ export function convertService(around: Surroundings, name: string, service: Valu
   const isReplicated = replicas !== undefined;
   const storage = writeStorage({ project, unit, name, service, image, writable, isReplicated }, mounts);
   writeSettings(unit, service);
-  const isEarlier = keepsEarlierForm(project, unit.stem);
+  const isEarlier = unit.generation === 1;
   if (!isEarlier) unit.add("Container", "HostName", defaultHostName(around, name, service));
   const pauseLock = pauseLockOf(`${project.name}.service`);
   const isJob = isAwaitedAs("service_completed_successfully");
@@ -103,7 +102,7 @@ export function convertService(around: Surroundings, name: string, service: Valu
   if (!isJob)
     writeHealth(unit, service, container, isAwaitedAs("service_healthy"), isEarlier ? [pauseLock] : []);
   else if (service.get("healthcheck").isSet) service.get("healthcheck").warn("is ignored for a job");
-  writeLifecycle(unit, service, isJob, isEarlier);
+  writeLifecycle(unit, service, isJob);
   // A container that a snapshot has paused would be killed before it has seen the signal to stop.
   if (storage.data && !isJob) unit.add("Service", "ExecStop", `-flock --shared --wait 60 ${pauseLock} true`);
   // This also runs after the container has exited.
@@ -141,7 +140,7 @@ function writeOrder(unit: UnitWriter, around: Surroundings, name: string, servic
   const { project, dependencies, replicas } = around;
   const group = `${project.name}.service`;
   const isInGroup = !replicas.has(name);
-  const isEarlier = keepsEarlierForm(project, unit.stem);
+  const isEarlier = unit.generation === 1;
   if (isInGroup) {
     unit.add("Unit", "Requires", group);
     unit.add("Unit", "After", group);

@@ -5,7 +5,6 @@ import type { PullPolicy } from "../../state.ts";
 import { type Container, convertService, replicasOf } from "./container.ts";
 import { readDependencies } from "./dependencies.ts";
 import { otherUserOf, readDeployedStorage } from "./deployed-storage.ts";
-import { keepsEarlierForm } from "./earlier.ts";
 import { createFindings, type Finding } from "./findings.ts";
 import { type Build, buildOf, ownPullPolicy } from "./images.ts";
 import { type Layout, planLayout } from "./layout.ts";
@@ -191,7 +190,7 @@ function convertGroup(
   containers: readonly Container[],
 ): OutputFile[] {
   const extension = project.root.get("x-flotilla").check("x-flotilla");
-  const unit = new UnitWriter(project.name, project.name);
+  const unit = new UnitWriter(project, project.name);
   const isShared = otherUserOf(readDeployedStorage(project.files.deployed), project.name) !== undefined;
   const hasData = isShared || containers.some(({ data }) => data);
   unit.identify();
@@ -207,9 +206,7 @@ function convertGroup(
   // A new container's image is delivered before the cluster knows its group, so it needs the constraint itself.
   const placed = [
     unit,
-    ...containers.flatMap((one) =>
-      one.replicas === undefined && keepsEarlierForm(project, one.unit.stem) ? [] : one.unit,
-    ),
+    ...containers.flatMap((one) => (one.replicas === undefined && one.unit.generation === 1 ? [] : one.unit)),
   ];
   for (const pair of extension.get("metadata").texts([/^[\w.-]+=[\w./:-]+$/, "a list of KEY=VALUE"]))
     for (const one of placed) one.add("X-Fleet", "MachineMetadata", pair);

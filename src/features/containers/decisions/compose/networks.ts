@@ -1,5 +1,4 @@
 import { isTranslated, parseAddress, parseAddressHook } from "../../../addresses/options.ts";
-import { keepsEarlierForm } from "./earlier.ts";
 import type { Project } from "./load.ts";
 import { literal, quote } from "./quoting.ts";
 import { definedSettings, networkNameOf } from "./shared-networks.ts";
@@ -56,7 +55,7 @@ export function writeNetworks(
       .map(([key]) => key),
   ]);
   const names = joined.map(([key]) => networkNameOf(whole, key));
-  const isEarlier = keepsEarlierForm(whole, unit.stem);
+  const isEarlier = unit.generation === 1;
   const composeName = service.get("container_name").isSet ? container : `${unit.stem}-1`;
   for (const [index, [key, settings]] of joined.entries()) {
     if (!forms.name[0].test(key) || !declared.has(key)) settings.refuse("is not declared under networks");
@@ -90,7 +89,7 @@ export function writeNetworks(
 export function convertNetwork(whole: Project, key: string, isGrouping: boolean): OutputFile[] {
   const { name: project, root } = whole;
   const network = root.get("networks").get(key).check("network");
-  const unit = new UnitWriter(project, `${project}-${key}`);
+  const unit = new UnitWriter(whole, `${project}-${key}`, "-network");
   const isExternal = network.get("external").boolean();
   const name = networkNameOf(whole, key);
   if (network.get("driver").oneOf("bridge", "overlay", "macvlan") === "overlay")
@@ -98,7 +97,7 @@ export function convertNetwork(whole: Project, key: string, isGrouping: boolean)
   unit.identify("Network", key);
   unit.add("Network", "NetworkName", name);
   if (isGrouping) unit.add("Unit", "X-ComposeNetwork", name);
-  if (isExternal && !keepsEarlierForm(whole, `${unit.stem}-network`)) {
+  if (isExternal && unit.generation >= 2) {
     unit.add("Unit", "X-ComposeExternal", "yes");
     for (const [option, value] of definedSettings(whole, name)) unit.add("Network", option, value);
   }

@@ -228,8 +228,9 @@ function restartOf(service: Value): Restart {
   return { restart, policy, attempts };
 }
 
-/** `isJob`: another service waits for this one to complete. `isEarlier`: see `keepsEarlierForm`. */
-export function writeLifecycle(unit: UnitWriter, service: Value, isJob: boolean, isEarlier: boolean): void {
+/** `isJob`: another service waits for this one to complete. */
+export function writeLifecycle(unit: UnitWriter, service: Value, isJob: boolean): void {
+  const isEarlier = unit.generation === 1;
   const { restart, policy, attempts } = restartOf(service);
   const signal = service.get("stop_signal").text([/^[A-Za-z\d+-]+$/, "a signal such as SIGINT"]);
   const graceMs = service.get("stop_grace_period").duration();

@@ -1,7 +1,7 @@
 // No network spans machines, so the projects that use one by name form one group.
 
 import { valuesOf } from "./deployed-storage.ts";
-import { keepsEarlierForm } from "./earlier.ts";
+import { generationOf } from "./generation.ts";
 import type { Project } from "./load.ts";
 import { forms } from "./values.ts";
 
@@ -29,7 +29,7 @@ export function networkNameOf(project: Project, key: string): string {
   const network = project.root.get("networks").get(key);
   const given = network.get("name").text(forms.name);
   const stem = `${project.name}-${key}`;
-  const isEarlier = keepsEarlierForm(project, `${stem}-network`);
+  const isEarlier = generationOf(project, `${stem}-network`) === 1;
   const peers = isEarlier ? [] : peersOf(project);
   const [present] = valuesOf(project.files.deployed?.get(`${stem}-network.service`) ?? "", "NetworkName");
   if (network.get("external").boolean()) {
@@ -116,7 +116,7 @@ export function groupingNetworks(project: Project, keys: readonly string[], text
         root.get("networks").get(key).node ?? root,
         `the network ${network} works only on one machine, but the project is not kept with ${peer.project}: ${remedy}`,
       );
-    const isEarlier = keepsEarlierForm(project, stem);
+    const isEarlier = generationOf(project, stem) === 1;
     const apart = peers.find((peer) => isEarlier || !isGrouped(peer.text));
     if (apart) warn(apart, "move them to one machine, and apply both with --rerender");
     if (isEarlier) continue;

@@ -439,7 +439,7 @@ function readDriverVolume({ name: project, root }: Project, key: string): Driver
 /** A volume with driver options, such as an NFS export. It is not part of the dataset. */
 export function convertVolume(project: Project, key: string): OutputFile[] {
   const { name, options } = readDriverVolume(project, key);
-  const unit = new UnitWriter(project.name, `${project.name}-${key}`);
+  const unit = new UnitWriter(project, `${project.name}-${key}`, "-volume");
   unit.identify("Volume", key);
   const settings = { VolumeName: name, Type: options.type, Device: options.device, Options: options.o };
   for (const [setting, value] of Object.entries(settings))

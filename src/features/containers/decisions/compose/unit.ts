@@ -1,5 +1,7 @@
 import { quadletDirectory } from "../../options.ts";
 import type { Text } from "./document.ts";
+import { generationOf } from "./generation.ts";
+import type { Project } from "./load.ts";
 import { environmentLine, isPlain, literal, quote } from "./quoting.ts";
 
 /** A file that the conversion produces. */
@@ -30,13 +32,17 @@ export const scriptOf = (project: string): string => `${project}.prepare.sh`;
 export class UnitWriter {
   /** The file's name without its type and without the `@` of a template. */
   readonly stem: string;
+  /** See `generationOf`. */
+  readonly generation: number;
   readonly #project: string;
   readonly #lines = new Map<Section, Set<string>>();
   readonly #files: OutputFile[] = [];
   readonly #hidden: string[] = [];
 
-  constructor(project: string, stem: string) {
-    this.#project = project;
+  /** Quadlet appends `suffix` to the name of the service. */
+  constructor(project: Project, stem: string, suffix: "" | "-network" | "-volume" = "") {
+    this.#project = project.name;
+    this.generation = generationOf(project, stem + suffix);
     this.stem = stem;
   }
 
@@ -52,6 +58,7 @@ export class UnitWriter {
     this.add("Unit", "Description", `${kind ? `${kind} ${key} of ` : ""}Compose project ${this.#project}`);
     this.add("Unit", "X-ComposeProject", this.#project);
     if (kind === "Service") this.add("Unit", "X-ComposeService", key);
+    if (this.generation >= 3) this.add("Unit", "X-ComposeGeneration", this.generation);
   }
 
   /** Sets an option of `podman run`, with Quadlet's key for it if there is one and it can hold the value. */
