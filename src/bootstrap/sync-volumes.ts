@@ -80,14 +80,14 @@ async function checkMachine(run: Run, site: Site): Promise<Candidate | undefined
 }
 
 export function judgeSurvey(output: string): MachineProblem[] {
-  const { missing, freeBytes, copies } = parseSurvey("", output);
+  const { missing, warnings, freeBytes, copies } = parseSurvey("", output);
   const space = {
     message: `/var/lib has ${formatSize(freeBytes)} free, but a synchronous volume takes ${formatSize(DEFAULT_VOLUME_BYTES)} by default`,
     hint: `free some space, or mount another disk at ${copiesDirectory}`,
   };
   return [
     ...missing.map((what) => ({ message: `DataStandby=sync needs ${what}` })),
-    ...(output.match(/(?<=^warning ).*/gm) ?? []).map((message) => ({ message })),
+    ...warnings.map((message) => ({ message })),
     ...(copies.length === 0 && freeBytes < DEFAULT_VOLUME_BYTES ? [space] : []),
   ];
 }

@@ -60,6 +60,7 @@ export const introducedIn = {
   incidents: 13,
   "lost-writes": 13,
   repairs: 13,
+  "volume-disk-errors": 13,
   "proxy-authority": 13,
   "unfinished-rollbacks": 13,
 } as const;

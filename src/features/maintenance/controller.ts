@@ -247,7 +247,7 @@ interface Reboots extends Part, RebootLocks {
   plan(machines: readonly string[], isIfNeeded: boolean): Promise<readonly PlannedReboot[]>;
   /** Why a machine cannot reboot now, if there is a reason. */
   obstacle(machine: MachineRecord): string | undefined;
-  /** Like `obstacle`, and with the jobs and inhibitor locks that only delay a reboot. */
+  /** Like `obstacle`, and with the volumes, jobs and inhibitor locks that only delay a reboot. */
   waitsFor(machine: MachineRecord): string | undefined;
   /** The state of the machine that holds the slot. decisions.ts describes the states. */
   stepOf(slot: RebootSlot): "leaving" | "rebooting" | "settling";
@@ -259,6 +259,7 @@ const POLL_MS = 500;
 function createReboots(context: Leader): Reboots {
   const { view, clock, propose, controllers, situation, log, consensus, drains } = context;
   const { state } = view;
+  const volumes = context.syncVolumes.reboots;
   let sent: RebootSlot | undefined;
   let blocked: { readonly slot: RebootSlot; readonly sinceMs: number } | undefined;
   let cancel: (() => void) | undefined;
@@ -272,12 +273,14 @@ function createReboots(context: Leader): Reboots {
       status: consensus.health(member.id)?.status ?? "down",
     })),
     checks: context,
+    volumes,
     drainOf: drains.progress,
     wasSent,
   });
   const perform = async (task: RebootTask): Promise<void> => {
     if (task.do === "propose") return void resultOf(await propose(task.command));
     if (task.do === "hand-over") return context.handOver();
+    if (task.do === "prepare-volumes") return volumes.prepare();
     const { machine, bootId } = task.slot;
     const { link } = controllers.get(machine) ?? {};
     if (!link) throw new FlotillaError("machine-away", "the machine is not connected", { at: machine });
@@ -309,8 +312,11 @@ function createReboots(context: Leader): Reboots {
     });
   };
   const obstacle = (machine: MachineRecord) => rebootObstacle(situation(), facts(), machine);
+  const hasReturned = ({ id, bootId }: MachineRecord): boolean =>
+    state.rebootTurn?.machine === id && state.rebootTurn.bootId !== bootId;
   const waitsFor = (machine: MachineRecord) =>
     obstacle(machine) ??
+    volumes.obstacle(hasReturned(machine) ? undefined : machine.id) ??
     runningJob(situation(), machine) ??
     (blocked?.slot === state.rebootTurn ? inhibited : undefined);
   look();

@@ -16,6 +16,7 @@ import { isWanted, movingTo } from "../../core/schedule/wanted.ts";
 import { describeStatus } from "../../core/unit/status.ts";
 import { isPart } from "../../core/unit/unit.ts";
 import { describeError } from "../../util/error.ts";
+import type { VolumeReboots } from "../sync-volumes/controller/reboots.ts";
 import type { DrainProgress } from "./controller.ts";
 import { isRollingRebootOn, type RebootSlot } from "./state.ts";
 
@@ -32,6 +33,7 @@ import { isRollingRebootOn, type RebootSlot } from "./state.ts";
 export interface RebootFacts {
   readonly voters: readonly Voter[];
   readonly checks: Checks;
+  readonly volumes: Omit<VolumeReboots, "prepare">;
   /** The progress of a machine's drain, or undefined if it is not being drained. */
   drainOf(machine: string): DrainProgress | undefined;
   /** Whether this leader has told the machine to reboot. */
@@ -51,6 +53,7 @@ export type RebootTask =
   | { readonly do: "propose"; readonly command: Decision }
   /** Transfers leadership before the leader's own machine reboots. */
   | { readonly do: "hand-over" }
+  | { readonly do: "prepare-volumes" }
   | { readonly do: "reboot"; readonly slot: RebootSlot };
 
 /** How long a reboot waits for the cluster to become healthy. */
@@ -78,6 +81,8 @@ export function decideReboot(now: Situation, facts: RebootFacts): Verdict<Reboot
   if (job !== undefined) return { ...stop(job), holdMs: BUSY_MS_MAX };
   const problem = rebootObstacle(now, facts, machine);
   if (problem !== undefined) return { ...stop(problem), holdMs: HEALTHY_MS_MAX };
+  const wait = awaitCopies(facts, HEALTHY_MS_MAX, machine.id);
+  if (wait) return wait;
   if (isLeadersMachine(facts, machine)) return { task: { do: "hand-over" } };
   return propose({ kind: "reboot-turn", machine: next.machine, bootId: next.bootId, isLock: false });
 }
@@ -87,9 +92,14 @@ function decideWithSlot(now: Situation, facts: RebootFacts, slot: RebootSlot): V
   const machine = state.machines.get(slot.machine);
   if (!machine) return stop(`machine ${slot.machine} was removed`);
   if (machine.bootId !== slot.bootId) {
+    const regression = facts.volumes.regression(machine.id);
+    if (regression !== undefined) return stop(`after its reboot, ${regression}`);
     const problem = clusterProblem(now, facts);
     if (problem === undefined)
-      return propose({ kind: "reboot-over", machine: slot.machine, bootId: slot.bootId });
+      return (
+        awaitCopies(facts, RECOVERY_MS_MAX) ??
+        propose({ kind: "reboot-over", machine: slot.machine, bootId: slot.bootId })
+      );
     return { ...stop(`after the reboot of machine ${machine.id}: ${problem}`), holdMs: RECOVERY_MS_MAX };
   }
   if (machine.status !== "up" || facts.wasSent(slot))
@@ -108,7 +118,22 @@ function decideWithSlot(now: Situation, facts: RebootFacts, slot: RebootSlot): V
   }
   const problem = rebootObstacle(now, facts, machine);
   if (problem !== undefined) return { ...stop(problem), holdMs: HEALTHY_MS_MAX };
-  return slot.isLock ? {} : { task: { do: "reboot", slot } };
+  const wait = awaitCopies(facts, HEALTHY_MS_MAX, machine.id);
+  if (wait) return wait;
+  const preparation = facts.volumes.preparation();
+  if (preparation === "needed") return { task: { do: "prepare-volumes" } };
+  return slot.isLock || preparation === "pending" ? {} : { task: { do: "reboot", slot } };
+}
+
+/** The rebuild of a large volume may take any time, so only one without progress stops the reboots. */
+function awaitCopies(
+  { volumes }: RebootFacts,
+  holdMs: number,
+  next?: string,
+): Verdict<RebootTask> | undefined {
+  const problem = volumes.obstacle(next);
+  if (problem === undefined) return undefined;
+  return volumes.isRebuilding() ? {} : { ...stop(problem), holdMs };
 }
 
 export const isLeadersMachine = ({ voters }: RebootFacts, { address }: MachineRecord): boolean =>
@@ -126,7 +151,9 @@ export function slotObstacle(
   const machine = now.view.state.machines.get(id);
   if (!machine || isLeadersMachine(facts, machine)) return "leadership must move to another member first";
   const left = facts.drainOf(id)?.left ?? 0;
-  return left > 0 ? `units still on the machine: ${left}` : rebootObstacle(now, facts, machine);
+  if (left > 0) return `units still on the machine: ${left}`;
+  const unprepared = facts.volumes.preparation() === "done" ? undefined : "its volumes are being prepared";
+  return rebootObstacle(now, facts, machine) ?? facts.volumes.obstacle(id) ?? unprepared;
 }
 
 /** Describes a timer's job that a drain of the machine would abort. Backups do not count: a move makes its own. */

@@ -10,7 +10,13 @@ import {
 } from "../../api/contract/common.ts";
 import { type ClusterView, findProblems, isHealthy, isLaunched } from "../../api/contract/health.ts";
 import { clusterEvent } from "../../api/contract/member.ts";
-import { type Problem, type ProblemKind, problemKinds, severities } from "../../api/contract/problem.ts";
+import {
+  type Problem,
+  type ProblemKind,
+  problem,
+  problemKinds,
+  severities,
+} from "../../api/contract/problem.ts";
 import { historyEntryView, reason, type UnitView, unitView } from "../../api/contract/unit.ts";
 import type { RouteHooks } from "../../api/hooks.ts";
 import {
@@ -26,6 +32,7 @@ import { viewHistory } from "../../api/routes/placement.ts";
 import { route } from "../../api/server/route.ts";
 import { viewCluster } from "../../api/views/cluster.ts";
 import { nameReason, viewUnit } from "../../api/views/unit.ts";
+import { nameMachines } from "../../core/cluster/machine-names.ts";
 import type { ClusterState, MachineRecord } from "../../core/cluster/state.ts";
 import { hostOf } from "../../core/raft/address.ts";
 import { type Refusal, refusals, refuseGlobal } from "../../core/schedule/constraint.ts";
@@ -34,12 +41,14 @@ import { placementRefusals } from "../../core/schedule/schedule.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { isWanted } from "../../core/schedule/wanted.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
+import { sleep } from "../../util/clock.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { projectsAmong } from "../containers/options/compose.ts";
 import { type DataLoss, dataLossesOf, isAcceptableLoss } from "../datasets/decisions/data-loss.ts";
 import { whyUnchecked } from "../datasets/decisions/replica-checks.ts";
 import { isInSync } from "../datasets/decisions/replica-set.ts";
 import { replicaSetOf } from "../replica-sets/decisions/hooks.ts";
+import { machineWarnings } from "../sync-volumes/decisions/status.ts";
 import { inspectTargets, type TargetInspections } from "./controller.ts";
 import { type GroupLoss, type Loss, simulateLoss } from "./decisions.ts";
 
@@ -418,7 +427,9 @@ const problemView = z.strictObject({
 
 export const readyAnswer = z.strictObject({
   revision,
-  problems: z.array(problemView).describe("all current problems, as shown by flotillactl cluster status"),
+  problems: z
+    .array(problemView)
+    .describe("all current problems, as shown by flotillactl cluster status, and warnings about kernels"),
   machines: z.array(
     z.strictObject({
       machine: machineRef,
@@ -478,15 +489,27 @@ export type ReadyAnswer = Of<typeof readyAnswer>;
 export type MachineLossView = ReadyAnswer["machines"][number];
 export type GroupLossView = MachineLossView["groups"][number];
 
+/** A machine that takes longer is judged by its last regular survey. */
+const SURVEY_MS_MAX = 5_000;
+
+const kernelProblems = (view: View): Problem[] =>
+  [...view.state.machines.values()].flatMap((machine) =>
+    machineWarnings(view, machine.id).map((text) =>
+      problem("replication-warning", nameMachines(text, view.state.machines), { machine: refer(machine) }),
+    ),
+  );
+
 const readyRoutes = [
   route("GET /v1/ready", "read", {
     summary: "Simulate the failure of each machine, without changing anything",
     query: readyQuery,
     answer: readyAnswer,
     handle: async ({ leading, query: { machine, look }, signal }) => {
-      const { view, controllers } = leading.leader;
+      const { view, controllers, syncVolumes, clock } = leading.leader;
       if (machine !== undefined && !view.state.machines.has(machine))
         throw new FlotillaError("machine-not-found", `no such machine: ${machine}`);
+      if (look && view.state.syncVolumes.size > 0)
+        await Promise.race([syncVolumes.surveyAll(), sleep(clock, SURVEY_MS_MAX)]);
       const { present, losses, ...now } = await afterOthers(() =>
         inTurns(rehearse(leading, machine), signal),
       );
@@ -506,7 +529,7 @@ function* rehearse(leading: Leading, only: string | undefined) {
   const now = {
     ...revisionOf(leading),
     present: presentOf(cluster, failing, situation.wallMs),
-    problems,
+    problems: [...problems, ...kernelProblems(situation.view)],
     waiting: waitingGroups(leading),
     failing,
     lateBackups: lateBackups(situation.view.state),

@@ -85,6 +85,8 @@ export function parseReport(output: string): FullReport {
 
 export const parseSurvey = (machine: string, output: string): Survey => ({
   missing: valuesOf(output, "missing"),
+  warnings: valuesOf(output, "warning"),
+  deleted: valuesOf(output, "deleted"),
   isPrivate: valuesOf(output, "private")[0] === "yes",
   freeBytes: Number(valuesOf(output, "free")[0]) || 0,
   copies: valuesOf(output, "copy").map((line): StoredCopy => {

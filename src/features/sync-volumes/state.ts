@@ -30,6 +30,8 @@ export interface SyncVolume {
   readonly contents: "moving" | "inside" | "outside";
   /** The primary's disk or file system has failed, so the service must leave it. */
   readonly isFaulty: boolean;
+  /** A primary's disk has failed since the copies were last equal. In `mirrored`, the service may have gone on with the other disk. */
+  readonly hasDiskError?: boolean;
   /** The record comes from a snapshot or a disk, and an unreachable machine may have a later one. */
   readonly isUnconfirmed: boolean;
   /** The volume is nearly full, and cannot grow. */

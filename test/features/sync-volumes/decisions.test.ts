@@ -43,7 +43,13 @@ function observed({
     const copies = copy ? [{ ...copy, name, record, bytes: 2 * GIB, disk: "unverified" }] : [];
     return record === undefined
       ? undefined
-      : { missing: [], isPrivate: isPrivate(machine), freeBytes: (free[machine] ?? 100) * GIB, copies };
+      : {
+          missing: [],
+          deleted: [],
+          isPrivate: isPrivate(machine),
+          freeBytes: (free[machine] ?? 100) * GIB,
+          copies,
+        };
   };
   return { stalledMs: 0, surveyOf, reportOf: () => parseReport(`${report}\n${healthy}`) };
 }

@@ -258,7 +258,8 @@ async function viewDataset(leading: Leading, name: string): Promise<DatasetView>
           },
         ];
   const waiting = volume?.state === "waiting" ? volume.problem : whyWaiting(view, name);
-  const limitMs = set || volume ? 0 : maxDataLossMs(view, name);
+  const isLossless = set || (volume && view.catalog.get(name)?.flotilla.maxDataLossMs === undefined);
+  const limitMs = isLossless ? 0 : maxDataLossMs(view, name);
   const idle = services.some((unit) => units.has(unit)) ? "unused" : "orphaned";
   return {
     name,

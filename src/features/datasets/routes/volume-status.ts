@@ -8,6 +8,7 @@ export const volumeStatus = z
     bytes: z.number(),
     usedBytes: z.number().nullable().describe("null while it is not mounted"),
     isFull: z.boolean().describe("it is nearly full, and cannot grow"),
+    hasDeletedCopy: z.literal(true).optional().describe("a copy that is in use has lost its files"),
     progress: z.int().nullable().describe("of a rebuild, in percent"),
     problem: z.string().nullable(),
   })

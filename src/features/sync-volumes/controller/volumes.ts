@@ -17,10 +17,12 @@ import { establish, mustEstablish } from "../decisions/establish.ts";
 import { declaredBytes, declaredVolume, useOf, usesInGroup, volumeNameOf } from "../decisions/hooks.ts";
 import type { Observations } from "../decisions/observations.ts";
 import { describeVolume, whyWaiting } from "../decisions/status.ts";
-import type { Transition } from "../decisions/transitions.ts";
+import { mayUseSurvivor } from "../decisions/survivor.ts";
+import { forcePromotion, type Transition } from "../decisions/transitions.ts";
 import { decideVolume, needsEncryption } from "../decisions/volume.ts";
 import { homeOf, type SyncVolume } from "../state.ts";
 import { followMachines, type Machines } from "./machines.ts";
+import { createVolumeReboots, type VolumeReboots } from "./reboots.ts";
 
 export const awaitedVolume: Delivery = "its volume";
 
@@ -40,6 +42,7 @@ const notCreated = {
 export interface SyncVolumes
   extends Controller,
     Pick<Machines, "reportOf" | "surveyAll" | "surveyOf" | "deleteCopy"> {
+  readonly reboots: VolumeReboots;
   observe(name: string): Observations;
   /** Undefined for a service without a volume. */
   statusOf(unit: string): VolumeStatus | undefined;
@@ -84,6 +87,7 @@ export function followVolumes(leader: Leader): SyncVolumes {
     if (mustEstablish(view, name, unit))
       return { task: () => inTurn(() => establishNow(leader, name, unit)) };
     if (!volume) return {};
+    if (mayUseSurvivor(view, volume, observe(name))) return { task: () => useSurvivor(leader, name, volume) };
     const isRenamed = unit !== volume.unit && homeOf(state, volume.unit) === null;
     const transition = isRenamed ? { unit } : decideVolume(leader.situation(), name, volume, observe(name));
     return transition ? { task: () => change(name, volume, transition) } : { againMs: RECHECK_MS };
@@ -128,6 +132,7 @@ export function followVolumes(leader: Leader): SyncVolumes {
     });
   return {
     ...machines,
+    reboots: createVolumeReboots(leader, () => reconsider(state.syncVolumes.keys())),
     observe,
     statusOf,
     describeWait: (member) =>
@@ -154,7 +159,9 @@ function createObserver(leader: Leader): SyncVolumes["observe"] {
   const stalledMs = (name: string): number => {
     const { phase, access, primary, secondary } = view.state.syncVolumes.get(name) ?? {};
     const own = leader.syncVolumes.reportOf(name, primary?.machine ?? "");
-    const stage = [phase, access, primary?.id, secondary?.id, own?.disk].join();
+    // A secondary that has just booted gets the whole time to connect.
+    const bootId = view.state.machines.get(secondary?.machine ?? "")?.bootId;
+    const stage = [phase, access, primary?.id, secondary?.id, bootId, own?.disk].join();
     // The secondary's figure counts too, because an overloaded primary may be slow to report.
     const other = leader.syncVolumes.reportOf(name, secondary?.machine ?? "");
     const unsynced = [own, other].map((report) => report?.peerDisk && report.unsyncedBytes);
@@ -168,6 +175,7 @@ function createObserver(leader: Leader): SyncVolumes["observe"] {
   };
   return (name: string): Observations => ({
     stalledMs: stalledMs(name),
+    departing: leader.syncVolumes.reboots.departing(),
     reportOf: (machine) => leader.syncVolumes.reportOf(name, machine),
     surveyOf: leader.syncVolumes.surveyOf,
   });
@@ -196,6 +204,12 @@ async function commit(
     paths: isInside ? derivedLayoutOf(view.catalog, unit) : undefined,
   });
   if (answer.ok || answer.code !== "stale-decision") resultOf(answer);
+}
+
+async function useSurvivor({ propose }: Leader, name: string, before: SyncVolume): Promise<void> {
+  const { epoch, primary } = before;
+  const volume = { ...before, ...forcePromotion(primary), epoch: epoch + 1 };
+  resultOf(await propose({ kind: "accept-volume-loss", name, epoch, volume }));
 }
 
 async function establishNow(leader: Leader, name: string, unit: string): Promise<void> {

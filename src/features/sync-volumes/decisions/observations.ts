@@ -25,7 +25,12 @@ export interface StoredCopy extends Copy {
 
 /** What a machine has of all volumes, and whether it can take another. */
 export interface Survey {
+  /** Each is `WHAT: REMEDY`. */
   readonly missing: readonly string[];
+  /** About the running kernel and the next one. */
+  readonly warnings: readonly string[];
+  /** `NAME.ID` of the copies that are up although their files have been deleted. */
+  readonly deleted: readonly string[];
   readonly isPrivate: boolean;
   readonly freeBytes: number;
   readonly copies: readonly StoredCopy[];
@@ -35,9 +40,23 @@ export interface Survey {
 export interface Observations {
   /** For how long the volume has made no progress. */
   readonly stalledMs: number;
+  /** The machine that is about to shut down for a planned reboot. */
+  readonly departing?: string | undefined;
   reportOf(machine: string): FullReport | undefined;
   surveyOf(machine: string): Survey | undefined;
 }
+
+/** One sentence about everything that a machine lacks. */
+export function describeMissing(machine: string, missing: readonly string[] = []): string | undefined {
+  if (missing.length === 0) return undefined;
+  const [things, remedies] = [0, 1].map((part) =>
+    missing.map((line) => line.split(": ")[part]).join(", and "),
+  );
+  return `machine ${machine} is missing ${things}: ${remedies}`;
+}
+
+export const isDeleted = ({ surveyOf }: Observations, name: string, { machine, id }: Copy): boolean =>
+  surveyOf(machine)?.deleted.includes(`${name}.${id}`) === true;
 
 export const findCopy = (
   { surveyOf }: Observations,

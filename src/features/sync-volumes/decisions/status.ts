@@ -5,9 +5,11 @@ import { formatTimeSpan } from "../../../core/unit/values.ts";
 import type { VolumeStatus } from "../../datasets/routes/volume-status.ts";
 import type { Copy, SyncVolume } from "../state.ts";
 import { hasContents } from "./hooks.ts";
-import { findCopy, type Observations } from "./observations.ts";
+import { describeMissing, findCopy, isDeleted, type Observations } from "./observations.ts";
 import { FIRST_PORT } from "./ports.ts";
-import { currentReport, replacementDelayMs, usableMachines } from "./transitions.ts";
+import { isRebooting } from "./reboots.ts";
+import { survivorRiskMs } from "./survivor.ts";
+import { currentReport, orderFor, replacementDelayMs, usableMachines } from "./transitions.ts";
 import { chooseMachine, statusOf } from "./volume.ts";
 
 const isLost = ({ state }: View, id: string): boolean =>
@@ -53,6 +55,10 @@ export function whyWaiting(
   const cause = whyUnusable(view, volume, seen);
   if (cause === undefined) return undefined;
   const { unit, phase, primary } = volume;
+  const remedy = `repair the machine, or run: flotillactl data accept-loss ${unit}`;
+  const riskMs = survivorRiskMs(view, volume, seen);
+  if (riskMs !== undefined)
+    return `${unit} waits because ${cause}, which is unlikely: the copy is complete unless its disk failed in the last ${formatTimeSpan(riskMs)} before the outage; ${remedy}`;
   const copy = lastResort(name, volume, seen);
   const isBehind = copy !== primary && (phase !== "mirrored" || copy !== volume.secondary);
   const since =
@@ -63,15 +69,21 @@ export function whyWaiting(
   const alternative = copy
     ? `the best reachable copy is on machine ${copy.machine}${caveat}`
     : "no intact copy is reachable, which leaves the latest backup";
-  return `${unit} waits because ${cause}, and ${alternative}; repair the machine, or run: flotillactl data accept-loss ${unit}`;
+  return `${unit} waits because ${cause}, and ${alternative}; ${remedy}`;
 }
 
 function whyDegraded(view: View, volume: SyncVolume, seen: Observations): string {
   const { unit, primary, secondary, bytes, number, isEncrypted } = volume;
   const hasSpare =
     chooseMachine(view, unit, bytes, seen, [primary.machine, secondary?.machine]) !== undefined;
-  const noSpare = "no other machine has the packages and the room for a copy";
+  const [lack] = [...view.state.machines.keys()].flatMap(
+    (id) => (statusOf(view, unit, id) === "up" && describeMissing(id, seen.surveyOf(id)?.missing)) || [],
+  );
+  const noSpare = lack
+    ? `no other machine can take a copy; ${lack}`
+    : "no other machine has the packages and the room for a copy";
   if (!secondary) return hasSpare ? "a second copy is about to be added" : noSpare;
+  if (isRebooting(view.state, secondary.machine)) return `machine ${secondary.machine} is rebooting`;
   const outlook = hasSpare ? `it is replaced after ${formatTimeSpan(replacementDelayMs(volume))}` : noSpare;
   if (["away", "gone"].includes(statusOf(view, unit, secondary.machine)))
     return `machine ${secondary.machine} is unreachable; ${outlook}`;
@@ -79,6 +91,20 @@ function whyDegraded(view: View, volume: SyncVolume, seen: Observations): string
   if (failed) return `the disk of machine ${failed.machine} has failed`;
   const port = `${isEncrypted ? "UDP" : "TCP"} port ${FIRST_PORT + number}`;
   return `machine ${primary.machine} is not connected to machine ${secondary.machine}; if this persists, allow ${port} between them`;
+}
+
+/** What may keep a machine from holding a copy, now or after its next boot. One without drbd-utils is not meant to hold any. */
+export function machineWarnings(view: View, machine: string): string[] {
+  const { missing = [], warnings = [] } = view.volumeSurveyOf?.(machine) ?? {};
+  const hasTools = !missing.some((line) => line.includes("drbd-utils"));
+  const isConcerned = (volume: SyncVolume): boolean =>
+    orderFor(volume, machine) !== undefined ||
+    (hasTools && volume.access !== "down" && statusOf(view, volume.unit, machine) === "up");
+  if (![...view.state.syncVolumes.values()].some(isConcerned)) return [];
+  return [
+    describeMissing(machine, missing) ?? [],
+    warnings.map((text) => `machine ${machine}: ${text}`),
+  ].flat();
 }
 
 export function describeVolume(
@@ -89,12 +115,18 @@ export function describeVolume(
 ): VolumeStatus {
   const { phase, primary, secondary, bytes, isFull } = volume;
   const own = seen.reportOf(primary.machine);
+  const deleted = [primary, secondary ?? []]
+    .flat()
+    .flatMap((copy) => (isDeleted(seen, name, copy) ? copy.machine : []));
   const isGood = ({ machine }: Copy): boolean =>
-    !isLost(view, machine) && (seen.reportOf(machine)?.disk ?? "current") === "current";
+    !isLost(view, machine) &&
+    !deleted.includes(machine) &&
+    (seen.reportOf(machine)?.disk ?? "current") === "current";
   const copies = (phase === "mirrored" && secondary ? [primary, secondary] : [primary]).filter(isGood).length;
   const [problem = null] = [primary, secondary ?? []].flat().flatMap(({ machine }) => {
     const text = seen.reportOf(machine)?.problem;
-    return text === undefined ? [] : `machine ${machine}: ${text}`;
+    if (text === undefined) return [];
+    return describeMissing(machine, seen.surveyOf(machine)?.missing) ?? `machine ${machine}: ${text}`;
   });
   const usedBytes = own?.usedBytes ? own.bytes - own.availableBytes : null;
   const status = { copies, bytes, usedBytes, isFull, progress: null, problem };
@@ -102,6 +134,13 @@ export function describeVolume(
   if (waiting !== undefined) return { ...status, state: "waiting", copies: 0, problem: waiting };
   if (phase === "creating") return { ...status, state: "creating", copies: 0 };
   if (copies === 2) return { ...status, state: "mirrored" };
+  if (deleted.length > 0)
+    return {
+      ...status,
+      state: "degraded",
+      hasDeletedCopy: true,
+      problem: `the files of the copy on machine ${deleted[0]} were deleted, and last only while they are open: drain this machine, wait for two good copies, and reboot it`,
+    };
   if (own && own.disk !== "failed" && (own.peerDisk === "partial" || own.peerDisk === "current"))
     return {
       ...status,

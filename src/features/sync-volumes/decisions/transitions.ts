@@ -84,6 +84,10 @@ export interface Facts {
   reportOf(machine: string): Report | undefined;
   /** `leaving`: reachable, but drained or no longer eligible · `gone`: removed, or confirmed dead. */
   statusOf(machine: string): "up" | "leaving" | "away" | "gone";
+  /** The machine that is about to shut down for a planned reboot. */
+  readonly departing?: string | undefined;
+  /** Whether a machine holds the reboot slot, and has not returned yet. */
+  isRebooting(machine: string): boolean;
   /** A machine that can take a new copy now. */
   spare(): string | undefined;
 }
@@ -116,7 +120,7 @@ export function nextTransition(volume: SyncVolume, facts: Facts): Transition | u
   );
 }
 
-const isMirroring = ({ disk, peerDisk, isPeerPrimary }: Report): boolean =>
+export const isMirroring = ({ disk, peerDisk, isPeerPrimary }: Report): boolean =>
   disk === "current" && peerDisk === "current" && !isPeerPrimary;
 
 function changePhase(volume: SyncVolume, facts: Facts, own: Report): Transition | undefined {
@@ -127,8 +131,10 @@ function changePhase(volume: SyncVolume, facts: Facts, own: Report): Transition 
     const isLate = secondary && own.peerDisk === undefined && facts.stalledMs > CONNECT_MS;
     return isLate ? { secondary: null, retired: [...retired, secondary] } : undefined;
   }
-  if (phase === "alone") return secondary && isMirroring(own) ? { phase: "joining" } : undefined;
-  if (isMirroring(own)) return phase === "joining" ? { phase: "mirrored" } : undefined;
+  // A primary that may write alone before its peer shuts down does not have to wait for the leader then.
+  const isPaired = secondary !== null && isMirroring(own) && secondary.machine !== facts.departing;
+  if (phase === "alone") return isPaired ? { phase: "joining" } : undefined;
+  if (isPaired) return phase === "joining" ? { phase: "mirrored" } : undefined;
   return own.disk === "current" ? goAlone(volume, facts.wallMs) : undefined;
 }
 
@@ -140,7 +146,7 @@ const goAlone = (
   secondary: secondary && phase === "mirrored" ? { ...secondary, staleSince: wallMs } : secondary,
 });
 
-const isUnreadable = (report: Report | undefined): boolean =>
+export const isUnreadable = (report: Report | undefined): boolean =>
   report?.disk === "failed" || report?.disk === "missing";
 
 function changeFault(volume: SyncVolume, facts: Facts, own: Report): Transition | undefined {
@@ -188,7 +194,8 @@ function changeSecondary(volume: SyncVolume, facts: Facts, own: Report): Transit
   const isUnwanted = !secondary || ["leaving", "gone"].includes(facts.statusOf(secondary.machine));
   const isOverdue =
     phase === "alone" && own.peerDisk !== "partial" && facts.stalledMs > replacementDelayMs(volume);
-  const machine = isUnwanted || isOverdue ? facts.spare() : undefined;
+  const machine =
+    isUnwanted || (isOverdue && !facts.isRebooting(secondary.machine)) ? facts.spare() : undefined;
   return machine === undefined ? undefined : replaceSecondary(volume, facts, machine);
 }
 

@@ -10,6 +10,8 @@ import { isWanted, movingTo } from "../../../core/schedule/wanted.ts";
 import { homeOf, type SyncVolume } from "../state.ts";
 import { canHold, declaredBytes, declaredVolume, roomOf, usesInGroup } from "./hooks.ts";
 import { findCopy, type Observations } from "./observations.ts";
+import { isRebooting } from "./reboots.ts";
+import { recordDiskError } from "./survivor.ts";
 import {
   currentReport,
   deletableCopies,
@@ -26,7 +28,8 @@ export function decideVolume(
   seen: Observations,
 ): Transition | undefined {
   const facts = factsOf(now, volume, seen);
-  const transition = changeContents(now, volume) ?? nextTransition(volume, facts);
+  const transition =
+    recordDiskError(now.view, volume, seen) ?? changeContents(now, volume) ?? nextTransition(volume, facts);
   if (transition || volume.access !== "mounted") return transition;
   const deleted = deletableCopies(volume).filter(
     (copy) =>
@@ -88,6 +91,7 @@ export function factsOf({ view, wallMs }: Situation, volume: SyncVolume, seen: O
     isNeeded: contents !== "outside" && (home !== null || state.units.has(unit)),
     canFailOver: successor !== undefined && accepts(view, unit, successor),
     statusOf: (machine) => statusOf(view, unit, machine),
+    isRebooting: (machine) => isRebooting(state, machine),
     spare: () =>
       keepsCopies(view, unit)
         ? undefined

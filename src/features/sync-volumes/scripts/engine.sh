@@ -13,6 +13,7 @@ export LC_ALL=C PATH="$PATH:/usr/sbin:/sbin"
 umask 022
 copies=/var/lib/flotilla-copies mounts=/var/lib/flotilla-sync run=/run/flotilla-sync units=/run/systemd/system
 helper_parameter=/sys/module/drbd/parameters/usermode_helper
+tested_version=8.4.11
 mib=$((1024 * 1024))
 log_bytes=$((64 * mib))
 # If the size is a multiple of 256 KiB, DRBD drops the last word of its bitmap at an attach, and never resynchronizes those blocks.
@@ -205,7 +206,7 @@ lock() {
 # /etc/drbd.d, where "drbdadm adjust all", common handlers or another file's syntax error would affect them.
 install_helper() {
   local former
-  [ -e /proc/drbd ] || attempt "load DRBD (run flotillactl bootstrap)" modprobe drbd || return
+  [ -e /proc/drbd ] || attempt "load the kernel module drbd" modprobe drbd || return
   # With zero-copy sends, one page that the network still holds keeps DRBD from freeing all later ones. A rebuild that follows a
   # lost connection can then use up the primary's memory.
   echo 1 >/sys/module/drbd/parameters/disable_sendpage
@@ -249,25 +250,74 @@ END
   attempt "start flotilla-sync.service" systemctl start --no-block flotilla-sync.service && : >$run/installed
 }
 
+enumerate() { # NOUN NAME...
+  if (($# == 2)); then echo "the $1 $2"; else
+    local list
+    printf -v list '%s, ' "${@:2:$#-2}"
+    echo "the $1s ${list%, } and ${*: -1}"
+  fi
+}
+
+# Ubuntu's package for one release of the kernel would last only until the next update.
+module_remedy() { # RELEASE
+  case $(uname -v):$1 in
+    *Ubuntu*-generic) echo "install the package linux-image-extra-virtual, and boot its kernel" ;;
+    *Ubuntu*) echo "install the package linux-modules-extra-${1#*-*-}, and boot its kernel" ;;
+    *) echo "install another kernel" ;;
+  esac
+}
+
+check_running_kernel() { # RELEASE MODULE...
+  local module absent=() version
+  for module in "${@:2}"; do [ -d "/sys/module/$module" ] || modprobe -q "$module" 2>/dev/null || absent+=("$module"); done
+  ((${#absent[@]} == 0)) || echo "missing $(enumerate "kernel module" "${absent[@]}"): $(module_remedy "$1")"
+  load /proc/drbd _ version _ || return 0
+  [[ $version == 8.4.* ]] || { echo "missing DRBD 8.4: use a kernel that includes it, without the module of version $version" && return; }
+  # DRBD 9 can present itself as 8.4.11, but its state machine differs.
+  [[ $(</proc/drbd) != *"(compat 8.4)"* ]] || version="9 in compatibility mode"
+  [ "$version" = $tested_version ] || echo "warning Linux $1 has DRBD $version, and only $tested_version has been tested"
+  # Debian names the patch level only in the build's version.
+  if [[ $(uname -v) =~ Debian\ 6\.(1|12)\.([0-9]+) || $1 =~ ^6\.(1|12)\.([0-9]+) ]]; then
+    local series=${BASH_REMATCH[1]} patch=${BASH_REMATCH[2]} fixed=$((BASH_REMATCH[1] == 1 ? 193 : 119))
+    ((patch >= fixed)) || echo "warning Linux 6.$series.$patch has known faults in DRBD: upgrade to 6.$series.$fixed or later"
+  elif ((${1%%.*} < 7)); then echo "warning DRBD has not been tested on Linux $1, which may lack the fixes of 6.12.119"; fi
+}
+
+check_next_kernel() { # RUNNING_RELEASE MODULE...
+  # A removed kernel leaves its directory behind, but not its modules.
+  local installed=(/lib/modules/*/kernel) newest module absent=() version
+  installed=("${installed[@]%/kernel}")
+  ((${#installed[@]})) && [ "${installed[*]##*/}" != "$1" ] || return 0
+  newest=$(printf '%s\n' "${installed[@]##*/}" | sort -V) newest=${newest##*$'\n'}
+  [ "$newest" != "$1" ] || return 0
+  for module in "${@:2}"; do modinfo -k "$newest" "$module" &>/dev/null || absent+=("$module"); done
+  if ((${#absent[@]})); then
+    echo "warning the newest installed kernel, $newest, lacks $(enumerate module "${absent[@]}"): $(module_remedy "$newest")"
+  elif version=$(modinfo -k "$newest" -F version drbd) && [ "$version" != $tested_version ]; then
+    echo "warning the newest installed kernel, $newest, has DRBD ${version:-of an unknown version}, and only $tested_version has been tested"
+  fi
+}
+
+check_programs() { # PROGRAM:PACKAGE...
+  local entry absent=()
+  for entry; do command -v "${entry%:*}" >/dev/null || absent+=("$entry"); done
+  ((${#absent[@]} == 0)) || echo "missing $(enumerate program "${absent[@]%:*}"): install $(enumerate package "${absent[@]#*:}")"
+}
+
 survey() {
-  local private=no entry version stored record status
+  local private=no entry release stored record status
   [ ! -e /etc/flotilla/private-network ] || private=yes
   local modules=(drbd loop xfs) programs=(drbdsetup:drbd-utils mkfs.xfs:xfsprogs ip:iproute2)
   [ $private = yes ] || modules+=(wireguard) programs+=(wg:wireguard-tools)
-  for entry in "${modules[@]}"; do
-    [ -d "/sys/module/$entry" ] || modprobe -q "$entry" 2>/dev/null ||
-      echo "missing the kernel module $entry: install a kernel that has it (on Ubuntu, the package linux-modules-extra-$(uname -r))"
+  load /proc/sys/kernel/osrelease release
+  check_running_kernel "$release" "${modules[@]}"
+  check_next_kernel "$release" "${modules[@]}"
+  check_programs "${programs[@]}"
+  for entry in "$run"/volumes/*/up; do
+    load "$entry" copy _ || continue
+    entry=${entry%/up} entry=${entry##*/}.$copy
+    has_files "$copies/$entry" || echo "deleted $entry"
   done
-  for entry in "${programs[@]}"; do
-    command -v "${entry%:*}" >/dev/null || echo "missing the program ${entry%:*}: install the package ${entry#*:}"
-  done
-  load /proc/drbd _ version _
-  [[ ${version:-8.4.} == 8.4.* ]] || echo "missing DRBD 8.4: remove the module of version $version, which hides the kernel's own"
-  # Debian names the patch level only in the build's version.
-  if [[ $(uname -v) =~ Debian\ 6\.(1|12)\.([0-9]+) || $(uname -r) =~ ^6\.(1|12)\.([0-9]+) ]]; then
-    local series=${BASH_REMATCH[1]} patch=${BASH_REMATCH[2]} fixed=$((BASH_REMATCH[1] == 1 ? 193 : 119))
-    ((patch >= fixed)) || echo "warning Linux 6.$series.$patch has known faults in DRBD: upgrade to 6.$series.$fixed or later"
-  fi
   printf '%s %s\n' private $private free "$(free_bytes)"
   for directory in "$copies"/*.+([0-9a-f]); do
     entry=${directory##*/} status=up stored=0

@@ -149,6 +149,7 @@ test("the leader hands over before its machine goes down, and no majority is eve
     checks: { healthChecks: { of: () => undefined } },
     drainOf: () => undefined,
     wasSent: () => false,
+    volumes: leader.syncVolumes.reboots,
   });
   const decide = (voters: readonly Voter[]) => decideReboot(leader.situation(), factsOf(voters));
   const obstacle = (id: string, voters: readonly Voter[]) =>

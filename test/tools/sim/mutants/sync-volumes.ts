@@ -43,6 +43,14 @@ export const syncVolumeMutants: Readonly<Record<string, Mutant>> = {
     "isSwapping && isReleased &&",
     "isSwapping &&",
   ),
+  "disk-error-forgotten": ofScene(
+    "sync-power-cuts",
+    edit("MaxDataLoss= does not cover a copy whose disk is known to have failed", violations.oldData, [
+      "features/sync-volumes/decisions/survivor.ts",
+      "volume.hasDiskError || ",
+      "",
+    ]),
+  ),
   "late-decision": rule(
     "only the first decision of an epoch takes effect",
     /a stale copy is recorded/,

@@ -43,6 +43,8 @@ export function createMirrors(world: Around) {
     epochs: new Map<string, number>(),
     /** The machines whose disks return errors. */
     failing: new Set<string>(),
+    /** The machines whose kernels lack DRBD. */
+    withoutModule: new Set<string>(),
     acknowledged: 0,
     generations: 0,
     /** How often a running machine has discarded writes that were not synced. */
@@ -72,6 +74,7 @@ export function runEngine(
       const state = image === up?.image ? `up ${up.disk}` : `down ${attachedAs(image)}`;
       return `copy ${MIRRORED} ${image.id} ${state} ${2 ** 29} ${image.record}`;
     });
+    if (mirrors.withoutModule.has(machine)) lines.push("missing the kernel module drbd: install it");
     return [`free ${2 ** 40}`, ...lines].join("\n");
   }
   if (verb === "delete") {
@@ -87,6 +90,7 @@ export function runEngine(
   epochs.set(machine, epoch);
   if (up?.image.id !== order.copy) mirrors.off(machine);
   if (verb === "down") return "";
+  if (mirrors.withoutModule.has(machine)) return `epoch ${epoch}\ndisk failed\nmount no`;
 
   const blank = {
     machine,

@@ -3,7 +3,7 @@ import { isRedundant, MIRRORED } from "../mirrors.ts";
 import { ledger } from "../themes/sync-volumes.ts";
 import { scripted, type Tools } from "./script.ts";
 
-function volumeTools({ world, machines, members, leader, expect, wait }: Tools) {
+export function volumeTools({ world, machines, members, leader, expect, wait }: Tools) {
   const { mirrors, cuts } = world;
   const record = () => leader().view.state.syncVolumes.get(MIRRORED)!;
   const writing = async () => {

@@ -50,6 +50,7 @@ export const syncVolume: Theme = {
       [2, () => operators.move(MIRRORED, any().id, untilMs)],
       [0.5, () => operators.restart(MIRRORED, untilMs)],
       [0.5, () => operators.setDrained(any(), random() < 0.5, untilMs)],
+      [0.5, () => operators.reboot([any()], false, untilMs)],
       [3, () => {}],
     ];
   },

@@ -8,6 +8,7 @@ import { replicaSetScripts } from "../scripts/replica-sets.ts";
 import { rolledBackScripts } from "../scripts/rolled-back.ts";
 import { rollouts } from "../scripts/rollouts.ts";
 import { slownessScripts } from "../scripts/slowness.ts";
+import { syncOperationScripts } from "../scripts/sync-operations.ts";
 import { syncVolumeScripts } from "../scripts/sync-volumes.ts";
 import type { Theme } from "../theme.ts";
 import { adoption } from "./adoption.ts";
@@ -55,5 +56,6 @@ export const themes = {
   ...newLeaderScripts,
   ...slownessScripts,
   ...syncVolumeScripts,
+  ...syncOperationScripts,
 } satisfies Record<string, Theme>;
 export type ThemeName = keyof typeof themes;
