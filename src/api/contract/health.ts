@@ -272,6 +272,7 @@ export function findProblems(cluster: ClusterView, nowMs: number = Date.now()): 
     ...unitProblems(cluster),
     ...cluster.units.flatMap((unit) => moveNotice(unit) ?? []),
     ...cluster.units.flatMap((unit) => portProblem(unit) ?? []),
+    ...cluster.units.flatMap((unit) => claimProblem(unit) ?? []),
     ...cluster.units.flatMap((unit) => reachabilityProblem(unit) ?? []),
     ...cluster.units.flatMap((unit) => [...proxyProblems(unit, nowMs)]),
     ...volumes.flatMap((volume) => volumeProblem(volume) ?? []),
@@ -466,6 +467,17 @@ function portProblem({ name, portCollisions = [] }: UnitView): Problem | undefin
     unit: name,
     machine,
     detail: "clients may reach the wrong service; move or unload one of them, or change its port",
+  });
+}
+
+function claimProblem({ name, claimCollisions = [] }: UnitView): Problem | undefined {
+  const collision = claimCollisions.find(({ unit }) => name < unit);
+  if (!collision) return undefined;
+  const { unit, claim, machine } = collision;
+  return problem("claim-collision", `shares ${claim} with ${unit} on ${callMachine(machine)}`, {
+    unit: name,
+    machine,
+    detail: "only one of them can work there; move or unload the other",
   });
 }
 

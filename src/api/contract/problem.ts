@@ -36,6 +36,7 @@ export const problemKinds = {
   "unit-unhealthy": "critical",
   "unit-stopped": "critical",
   "rollback-unfinished": "critical",
+  "claim-collision": "warning",
   "port-collision": "warning",
   "port-unreachable": "warning",
   "unit-restarting": "warning",

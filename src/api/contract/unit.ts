@@ -333,6 +333,10 @@ export const unitView = z.strictObject({
     .array(z.strictObject({ unit: z.string(), port: z.string(), machine: machineRef }))
     .optional()
     .describe("units on the same machine that declare one of this unit's ports, such as `80` or `53/udp`"),
+  claimCollisions: z
+    .array(z.strictObject({ unit: z.string(), claim: z.string(), machine: machineRef }))
+    .optional()
+    .describe("the same for its other claims, such as `the container name cache`"),
   isDestroyed: z.boolean().describe("true if the unit was destroyed but is still being stopped"),
   text: z.string().optional().describe("the unit file"),
   files: z

@@ -45,6 +45,7 @@ const statuses: Readonly<Record<string, number>> = {
   "artifact-missing": 409,
   "upload-lost": 409,
   "port-taken": 409,
+  "claim-taken": 409,
   "not-well": 409,
   "data-loss": 409,
   "data-not-waiting": 409,

@@ -43,6 +43,7 @@ type Traits = Pick<
   | "knownFault"
   | "partOf"
   | "portCollisions"
+  | "claimCollisions"
   | "replicaOf"
   | "runsOnce"
   | "unprotected"
@@ -57,7 +58,7 @@ export function traitsOf(view: View, name: string): Traits {
     failoverDelayMs: (!unit.fleet.isGlobal && failoverDelayMs(view, name)) || undefined,
     knownFault: faultOf(view, unit),
     partOf: ownerOf(view, name),
-    portCollisions: viewCollisions(view, name),
+    ...viewCollisions(view, name),
     replicaOf: replicaOf(view, unit),
     runsOnce: unit.runsOnce || undefined,
     unprotected: whyUnprotected(view, name),
@@ -74,9 +75,14 @@ function ownerOf({ catalog }: View, name: string): string | undefined {
   return templateOfPrimaryUnit(owner ?? name) ?? owner;
 }
 
-function viewCollisions(view: View, name: string): UnitView["portCollisions"] {
+function viewCollisions(view: View, name: string): Pick<UnitView, "portCollisions" | "claimCollisions"> {
   const found = collisionsOf(view, name).map((one) => ({ ...one, machine: refer(one.machine) }));
-  return found.length > 0 ? found : undefined;
+  const ports = found.flatMap(({ unit, port, machine }) => (port ? { unit, port, machine } : []));
+  const others = found.flatMap(({ unit, port, claim, machine }) => (port ? [] : { unit, claim, machine }));
+  return {
+    portCollisions: ports.length > 0 ? ports : undefined,
+    claimCollisions: others.length > 0 ? others : undefined,
+  };
 }
 
 function faultOf(view: View, unit: Unit): string | undefined {

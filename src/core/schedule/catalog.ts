@@ -1,5 +1,5 @@
+import { type Claim, overlap } from "../unit/claim.ts";
 import type { Unit } from "../unit/unit.ts";
-import { formatPort, type NamedPort } from "../unit/values.ts";
 
 /** The parsed units of the cluster and the relations between them. It is updated incrementally. */
 export interface Catalog {
@@ -26,8 +26,8 @@ export interface Catalog {
   followers(name: string): Set<string>;
   /** Units that come after this one by systemd's After= and Before=, where both are on one machine. */
   successors(name: string): Set<string>;
-  /** Units that declare this port with Port=. */
-  portUsers(port: NamedPort): ReadonlySet<string>;
+  /** Units with a claim that overlaps this one. */
+  claimants(claim: Claim): string[];
   readonly globals: ReadonlySet<string>;
   /** Units with Conflicts= or Replaces=. Most units have neither, and need no check. */
   readonly withConflicts: ReadonlySet<string>;
@@ -60,8 +60,14 @@ const createIndexes = () => ({
   installedBy: createIndex(targetsNamedBy),
   followers: createIndex((unit) => unit.flotilla.after),
   successors: createIndex((unit) => unit.order.after),
-  ports: createIndex((unit) => unit.flotilla.ports.map(formatPort)),
+  claims: createIndex((unit) => unit.claims.flatMap((claim) => [claim.space, claimKey(claim)])),
 });
+
+const claimKey = ({ space, first, last }: Claim): string => `${space} ${first === last ? first : "range"}`;
+
+/** The keys under which overlapping claims may be indexed. A single port need not be compared with all other ports. */
+const searchKeys = (claim: Claim): string[] =>
+  claim.first === claim.last ? [claimKey(claim), `${claim.space} range`] : [claim.space];
 
 export function createCatalog(): Catalog {
   const units = new Map<string, Unit>();
@@ -150,7 +156,10 @@ export function createCatalog(): Catalog {
     group: (name) => (globals.has(name) || !units.has(name) ? [name] : groups.of(name)),
     followers: (name) => known(followers.of(name), name),
     successors: (name) => known([...successors.of(name), ...(units.get(name)?.order.before ?? [])], name),
-    portUsers: (port) => indexes.ports.of(formatPort(port)),
+    claimants: (claim) =>
+      [...new Set(searchKeys(claim).flatMap((key) => [...indexes.claims.of(key)]))].filter((name) =>
+        units.get(name)?.claims.some((other) => overlap(claim, other)),
+      ),
     globals,
     withConflicts,
   };

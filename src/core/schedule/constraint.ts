@@ -4,11 +4,12 @@ import type { HistoryEntry } from "../cluster/placement-history.ts";
 import { holderOf, isEmptied, unfencedElsewhere } from "../cluster/placements.ts";
 import type { Desired, Enrolment, MachineRecord } from "../cluster/state.ts";
 import { hooksOf } from "../feature.ts";
+import { type Claim, commonPort, overlap } from "../unit/claim.ts";
 import type { Reservation } from "../unit/flotilla.ts";
 import { matchGlob } from "../unit/glob.ts";
 import { parseUnitName } from "../unit/name.ts";
 import type { Unit } from "../unit/unit.ts";
-import { formatCpu, formatPort, formatSize, type NamedPort } from "../unit/values.ts";
+import { formatCpu, formatPort, formatSize } from "../unit/values.ts";
 import { closureOf, groupFilter } from "./catalog.ts";
 import { isExclusive, localData, resourcesOf } from "./exclusive.ts";
 import { anyFeature, firstAnswer } from "./hooks.ts";
@@ -57,7 +58,8 @@ export function refusals(view: View, group: readonly string[], machine: MachineR
     if (!unit) continue;
     refuseExclusive(view, unit, machine, refuse);
     for (const hooks of features) hooks.checkAssignment?.(view, name, machine.id, refuse);
-    for (const taken of refusePorts(view, name, machine.id, isLoaded)) refuse("Port=", taken);
+    for (const { option, claim, unit: holder } of takenClaims(view, name, machine.id, isLoaded))
+      refuse(option, `${name} needs ${claim}, which ${holder} uses`);
     for (const hooks of features) hooks.checkUnit?.(view, name, machine.id, refuse);
     refuseByFleet(view, unit, machine, group, refuse);
     refuseByGlobals(view, unit, machine, refuse);
@@ -291,10 +293,10 @@ interface Assumptions {
   readonly machines?: readonly Enrolment[];
 }
 
-/** The units that share a machine and a port with this one. */
+/** The units that share a machine and a claim with this one. */
 export function collisionsOf(view: View, name: string, assumed: Assumptions = {}): MachineCollision[] {
   const { catalog, state } = view;
-  if (!catalog.get(name)?.flotilla.ports.length) return [];
+  if (!catalog.get(name)?.claims.length) return [];
   const isOn = (unit: string, machine: Enrolment): boolean => {
     if (!catalog.globals.has(unit)) return view.homeOf(unit) === machine.id;
     const desired = assumed.desired?.get(unit) ?? state.units.get(unit)?.desired ?? "inactive";
@@ -309,29 +311,47 @@ export function collisionsOf(view: View, name: string, assumed: Assumptions = {}
     );
 }
 
-// Port= reserves a port on the unit's machine. The reservation only keeps other units from arriving: no unit leaves because
-// of it, since earlier releases placed such units side by side, and they may work by binding different addresses.
+// A claim only keeps other units from arriving. No unit leaves because of it, since earlier releases placed such units side by
+// side, and they may work by binding different addresses.
 
-/** Another unit that declares the same port, written as `80` or `53/udp`. */
+/** Another unit with an overlapping claim. */
 interface Collision {
   readonly unit: string;
-  readonly port: string;
+  readonly option: string;
+  /** The title of what both need. */
+  readonly claim: string;
+  /** If that is a port: `80` or `53/udp`. */
+  readonly port: string | undefined;
 }
 
-const portsOn = (view: View, unit: string, machine: string): readonly NamedPort[] =>
-  definitionOn(view, unit, machine)?.flotilla.ports ?? view.lastPorts(unit);
+const claimsOn = (view: View, unit: string, machine: string): readonly Claim[] =>
+  definitionOn(view, unit, machine)?.claims ?? view.lastClaims(unit);
 
-/** The units among `others` that would use a port of `name` on this machine. */
+/** The units among `others` that would use something on this machine that `name` claims. */
 function collisionsWith(view: View, name: string, machine: string, others: Iterable<string>): Collision[] {
-  const own = portsOn(view, name, machine).map(formatPort);
-  return [...others].flatMap((unit) => {
-    const port = portsOn(view, unit, machine).find(
-      (one) =>
-        own.includes(formatPort(one)) && !anyFeature((hooks) => hooks.canSharePort?.(view, name, unit, one)),
-    );
-    return !port || belongTogether(view, name, unit) ? [] : { unit, port: formatPort(port) };
-  });
+  const own = claimsOn(view, name, machine);
+  const firstCollision = (unit: string): Collision | undefined => {
+    for (const held of claimsOn(view, unit, machine))
+      for (const claim of own) {
+        if (!overlap(claim, held)) continue;
+        const common = commonPort(claim, held);
+        if (common && anyFeature((hooks) => hooks.canSharePort?.(view, name, unit, common))) continue;
+        const port = common && formatPort(common);
+        return { unit, option: claim.option, claim: port ? `port ${port}` : claim.title, port };
+      }
+    return undefined;
+  };
+  return [...others]
+    .flatMap((unit) => firstCollision(unit) ?? [])
+    .filter(({ unit }) => !belongTogether(view, name, unit));
 }
+
+/** Whether a refusal of these units lasts only while another unit holds one of their claims. */
+export const isClaimRefusal = (
+  { catalog }: View,
+  units: readonly string[],
+  { constraint }: Refusal,
+): boolean => units.some((unit) => catalog.get(unit)?.claims.some(({ option }) => option === constraint));
 
 /** Units that cannot be separated, such as a socket and its service, may declare the same port. */
 function belongTogether({ catalog }: View, one: string, other: string): boolean {
@@ -342,16 +362,16 @@ function belongTogether({ catalog }: View, one: string, other: string): boolean 
   return catalog.group(one).includes(other) || needs(one, other) || needs(other, one);
 }
 
-/** Why a unit cannot have its ports on a machine. `isLoaded` tells whether a global unit is loaded there. */
-function refusePorts(
+/** Why a unit cannot have its claims on a machine. `isLoaded` tells whether a global unit is loaded there. */
+function takenClaims(
   view: View,
   name: string,
   machine: string,
   isLoaded: (global: string) => boolean,
-): string[] {
+): Collision[] {
   const { catalog, state } = view;
-  const ports = catalog.get(name)?.flotilla.ports ?? [];
-  if (ports.length === 0 || view.homeOf(name) === machine) return [];
+  const claims = catalog.get(name)?.claims ?? [];
+  if (claims.length === 0 || view.homeOf(name) === machine) return [];
   const isReturning = isBoundTo(view, name, machine);
   const isMoving = (unit: string): boolean => state.moves.get(unit) === machine;
   // A unit without a machine does not wait for a move that may still be abandoned.
@@ -359,16 +379,15 @@ function refusePorts(
     isMoving(unit) || (state.placements.has(name) && view.preparing.get(unit) === machine);
   const isAwaited = (unit: string): boolean =>
     isBoundTo(view, unit, machine) && (isWanted(view, unit) || assignedMachine(view, unit) !== undefined);
-  // Two units that both have a claim must not wait for each other.
-  const hasClaim = isReturning || isMoving(name);
-  const claimants = (hasClaim ? [] : ports)
-    .flatMap((port) => [...catalog.portUsers(port)])
-    .filter((unit) => isArriving(unit) || isAwaited(unit));
+  // Two units that both have precedence must not wait for each other.
+  const hasPrecedence = isReturning || isMoving(name);
+  const claimants = (hasPrecedence ? [] : claims)
+    .flatMap(catalog.claimants)
+    .filter((unit) => unit !== name && (isArriving(unit) || isAwaited(unit)));
   const others = new Set([...view.placedOn(machine), ...catalog.globals, ...claimants]);
   return collisionsWith(view, name, machine, others)
     .filter(({ unit }) => !catalog.globals.has(unit) || isLoaded(unit))
-    .filter(({ unit }) => !isReturning || !haveShared(view, name, unit, machine))
-    .map(({ unit, port }) => `${name} needs port ${port}, which ${unit} uses`);
+    .filter(({ unit }) => !isReturning || !haveShared(view, name, unit, machine));
 }
 
 /** Whether a unit last ran on this machine, and has its data there or may run nowhere else. */

@@ -197,14 +197,13 @@ interface Ranking {
 
 /**
  * Ranks the machines by, in order: fewest failures of these units, highest score from the features, the previous machine of
- * sticky units, fewest instances of the same templates (by SpreadBy=, then by machine), and lowest load. The id breaks
- * ties, so that every member would make the same choice.
+ * sticky units, fewest instances of the same templates (by SpreadBy=, then by machine), no data of a rival, and lowest load.
+ * The id breaks ties, so that every member would make the same choice.
  */
 export function rank(view: View, units: readonly string[]): Ranking {
   const [homes, standby, spread] = [homesOf(view, units), standbyLoads(view), spreads(view, units)];
   const siblingsOn = siblings(view, units);
-  const scores = new Map<string, number>();
-  for (const hooks of hooksOf("decisions")) hooks.scoreMachines?.(view, units, scores);
+  const [scores, contested] = [scoresOf(view, units), machinesOfRivals(view, units)];
   const ranked = [...view.state.machines.values()].map((machine) => ({
     machine,
     failures: failuresOn(view, units, machine.id),
@@ -212,6 +211,7 @@ export function rank(view: View, units: readonly string[]): Ranking {
     isHome: Number(homes.has(machine.id)),
     spread: spread.of(machine),
     siblings: siblingsOn(machine.id),
+    isContested: Number(contested.has(machine.id)),
     // How many units are there, or will be if a suspect machine is lost.
     load: view.placedOn(machine.id).size + (standby.get(machine.id) ?? 0),
   }));
@@ -222,6 +222,7 @@ export function rank(view: View, units: readonly string[]): Ranking {
       b.isHome - a.isHome ||
       a.spread - b.spread ||
       a.siblings - b.siblings ||
+      a.isContested - b.isContested ||
       a.load - b.load ||
       (a.machine.id < b.machine.id ? -1 : 1),
   );
@@ -231,6 +232,26 @@ export function rank(view: View, units: readonly string[]): Ranking {
   const [first = { siblings: 0, load: 0 }] = ranked;
   const isSpread = ranked.some(({ siblings, load }) => siblings > first.siblings && load < first.load);
   return { inOrder, basis: { kind: isSpread ? "instances" : "load" } };
+}
+
+function scoresOf(view: View, units: readonly string[]): ReadonlyMap<string, number> {
+  const scores = new Map<string, number>();
+  for (const hooks of hooksOf("decisions")) hooks.scoreMachines?.(view, units, scores);
+  return scores;
+}
+
+/** The machines with the data of services that have one of these units' claims. Those could no longer fail over there. */
+function machinesOfRivals(view: View, units: readonly string[]): ReadonlySet<string> {
+  const { catalog } = view;
+  const rivals = units
+    .flatMap((unit) => catalog.get(unit)?.claims.flatMap(catalog.claimants) ?? [])
+    .filter((unit) => !units.includes(unit));
+  const hasData = (unit: string): boolean =>
+    firstAnswer((hooks) => hooks.dataMachine?.(view, unit)) !== undefined;
+  const groups = [...new Set(rivals.map(catalog.group))].filter((group) => group.some(hasData));
+  return new Set(
+    groups.flatMap((group) => [...scoresOf(view, group)].flatMap(([id, score]) => (score > 0 ? id : []))),
+  );
 }
 
 /**

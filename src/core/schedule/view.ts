@@ -1,9 +1,9 @@
 import type { ClusterState, Definition, UnitRecord } from "../cluster/state.ts";
 import type { Attachment } from "../unit/attachment.ts";
+import type { Claim } from "../unit/claim.ts";
 import type { Reservation } from "../unit/flotilla.ts";
 import { parseUnitName } from "../unit/name.ts";
 import { parseUnit, type Unit } from "../unit/unit.ts";
-import type { NamedPort } from "../unit/values.ts";
 import { type Catalog, createCatalog } from "./catalog.ts";
 import { anyFeature, firstAnswer } from "./hooks.ts";
 
@@ -14,8 +14,8 @@ export interface View {
   placedOn(machine: string): ReadonlySet<string>;
   /** The machine on which a unit is placed, including by a proposal that is not committed yet. */
   homeOf(unit: string): string | undefined;
-  /** The ports of a placed unit. A destroyed unit has no definition any more, but keeps them until it has stopped. */
-  lastPorts(unit: string): readonly NamedPort[];
+  /** The claims of a placed unit. A destroyed unit has no definition any more, but keeps them until it has stopped. */
+  lastClaims(unit: string): readonly Claim[];
   /** By unit and TCP port, the IP addresses on which this leader last saw it listen. */
   readonly listening: Map<string, ReadonlyMap<number, readonly string[]>>;
   readonly tally: Tally;
@@ -44,15 +44,15 @@ export function createView(
   const standby = new Map<string, string>();
   const tally = createTally();
   const expected = new Map<string, string>();
-  const ports = new Map<string, readonly NamedPort[]>();
+  const claims = new Map<string, readonly Claim[]>();
   const listening: View["listening"] = new Map();
-  const lastPorts = (unit: string) => ports.get(unit) ?? [];
+  const lastClaims = (unit: string) => claims.get(unit) ?? [];
 
   const locate = (name: string): void => {
     const machine = state.placements.get(name)?.machine ?? expected.get(name);
     tally.set(name, machine, catalog.get(name)?.flotilla.needs);
-    if (machine === undefined) ports.delete(name);
-    else ports.set(name, catalog.get(name)?.flotilla.ports ?? lastPorts(name));
+    if (machine === undefined) claims.delete(name);
+    else claims.set(name, catalog.get(name)?.claims ?? lastClaims(name));
     if (machine === undefined && !state.units.has(name)) listening.delete(name);
     const before = machineOf.get(name);
     if (before === machine) return;
@@ -92,7 +92,7 @@ export function createView(
     arriving,
     placedOn,
     homeOf,
-    lastPorts,
+    lastClaims,
     listening,
     tally,
     expect,

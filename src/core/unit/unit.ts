@@ -3,6 +3,7 @@ import { FlotillaError, withoutUrlCredentials } from "../../util/error.ts";
 import { mostSimilar } from "../../util/similar.ts";
 import { hooksOf } from "../feature.ts";
 import { type Attachment, checkAttachments, dropInMode, dropInsOf, sorted } from "./attachment.ts";
+import { type Claim, portClaim } from "./claim.ts";
 import {
   readInstall,
   readOrder,
@@ -65,6 +66,8 @@ export interface Unit {
   readonly triggers: readonly string[];
   /** Units that name the same resource of a machine form a group, although neither needs the other. */
   readonly sharedResources?: readonly string[];
+  /** What it occupies on its machine: its Port= options, and what features add. */
+  readonly claims: readonly Claim[];
   readonly mount: Mount | undefined;
   readonly isOneshot: boolean;
   /** Type=oneshot without RemainAfterExit=: it is done when it ends. */
@@ -173,6 +176,7 @@ function readUnit(name: string, text: string, source: string, attachments: reado
     flotilla,
     warnings: ctx.warnings,
     ...added,
+    claims: [...flotilla.ports.map(portClaim), ...(added.claims ?? [])],
   } as Unit;
 }
 

@@ -1,6 +1,7 @@
 import type { Refuse } from "../../core/schedule/constraint.ts";
 import type { DecisionHooks } from "../../core/schedule/hooks.ts";
 import type { View } from "../../core/schedule/view.ts";
+import { overlap, portClaim } from "../../core/unit/claim.ts";
 import { contextOf, valuesOf } from "../../core/unit/parse-context.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import type { NamedPort } from "../../core/unit/values.ts";
@@ -37,14 +38,18 @@ function mentionsIn(unit: Unit): readonly Mention[] {
   return found;
 }
 
-/** The addresses on which a unit opens a port: as last observed, or else as its definition suggests. Undefined: unknown. */
+/** The addresses on which a unit opens a port: as published or last observed, or else as its command suggests. Undefined: unknown. */
 function bindingOf(view: View, name: string, { port, protocol }: NamedPort): readonly string[] | undefined {
   const virtual = virtualAddressesOf(view, name);
   const isPortable = (ip: string): boolean => virtual.includes(ip) || isWildcard(ip) || isLoopback(ip);
-  const observed = protocol === "tcp" ? view.listening.get(name)?.get(port) : undefined;
-  // Two units that each listen on the address of their machine would collide on a common one.
-  if (observed) return observed.map((ip) => (isPortable(ip) ? ip : "machine"));
   const unit = view.catalog.get(name);
+  const published = (unit?.claims ?? [])
+    .filter((claim) => claim.address !== undefined && overlap(claim, portClaim({ port, protocol })))
+    .map(({ address }) => address || "::");
+  const observed = protocol === "tcp" ? view.listening.get(name)?.get(port) : undefined;
+  const known = published.length > 0 ? published : observed;
+  // Two units that each listen on the address of their machine would collide on a common one.
+  if (known) return known.map((ip) => (isPortable(ip) ? ip : "machine"));
   if (!unit || virtual.length === 0) return undefined;
   const named = mentionsIn(unit).flatMap((one) => ((one.port ?? port) === port ? one.ip : []));
   return named.some((ip) => virtual.includes(ip)) ? named.filter(isPortable) : undefined;
@@ -64,7 +69,7 @@ function preferUnusedPorts(view: View, units: readonly string[], scores: Map<str
   const options = units.flatMap((name) => view.catalog.get(name)?.flotilla ?? []);
   if (options.every(({ addresses }) => addresses.length === 0)) return;
   for (const port of options.flatMap(({ ports }) => ports))
-    for (const user of view.catalog.portUsers(port)) {
+    for (const user of view.catalog.claimants(portClaim(port))) {
       const machine = view.homeOf(user);
       if (machine !== undefined && !units.includes(user) && !scores.has(machine)) scores.set(machine, -1);
     }

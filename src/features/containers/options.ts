@@ -7,6 +7,7 @@ import { listOf, type ParseContext } from "../../core/unit/parse-context.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
 import type { Bundle } from "../artifacts/options.ts";
+import { readClaims } from "./options/claims.ts";
 import { dataDirectoryOf, isNamedAfter, type Membership, membershipOf } from "./options/compose.ts";
 
 /** A Quadlet file (podman-systemd.unit(5)), or a drop-in of one as `web.container.d/10-x.conf`. */
@@ -194,7 +195,7 @@ function readMembership(ctx: ParseContext): Partial<Unit> {
 
 export const hooks: OptionHooks = {
   options,
-  readUnit: readMembership,
+  readUnit: (ctx) => ({ ...readMembership(ctx), claims: readClaims(ctx) }),
   bundle: {
     of: ({ flotilla }: Unit) => flotilla.image && bundleOf(flotilla.image),
     isMentioned: mentionsPin,

@@ -12,6 +12,7 @@ import { maintainFirewall } from "./scripts/firewall.ts";
 import { imageInstaller } from "./scripts/image.ts";
 import { withKernelSupport } from "./scripts/kernel.ts";
 import { withPruneRecovery } from "./scripts/pruned.ts";
+import { withStaleNetworkRemoval } from "./scripts/stale-networks.ts";
 
 /** Where distributions put podman's generator. */
 const generators = [
@@ -120,6 +121,13 @@ export const hooks: ScriptHooks = {
   operations,
   bundleInstaller: imageInstaller,
   extendUnit: (view, record, machine) => ({
-    record: withPruneRecovery(view, withBridges(view, withKernelSupport(withCurrentWait(record)), machine)),
+    record: withPruneRecovery(
+      view,
+      withBridges(
+        view,
+        withKernelSupport(withCurrentWait(withStaleNetworkRemoval(view, record, machine))),
+        machine,
+      ),
+    ),
   }),
 };

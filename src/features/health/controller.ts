@@ -9,6 +9,7 @@ import { resultOf } from "../../core/leader/propose.ts";
 import { createQueue, type Part, type Verdict } from "../../core/leader/queue.ts";
 import { createRecoveryController, type RecoveryController } from "../../core/leader/recovery.ts";
 import { definitionOn } from "../../core/schedule/view.ts";
+import { portClaim } from "../../core/unit/claim.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { describeError } from "../../util/error.ts";
 import { privatePortOf } from "../containers/decisions/published-ports.ts";
@@ -227,7 +228,7 @@ function recordListening(
   const known = view.listening.get(unit);
   if (addresses.length === 0 || known?.get(port)?.join() === addresses.join()) return;
   view.listening.set(unit, new Map(known).set(port, addresses));
-  const users = [...view.catalog.portUsers({ name: "", protocol: "tcp", port })];
+  const users = view.catalog.claimants(portClaim({ protocol: "tcp", port }));
   placer.consider(
     users.filter((user) => placer.refusals(user).length > 0),
     false,

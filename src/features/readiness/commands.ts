@@ -548,6 +548,9 @@ function explainProblems(unit: UnitView, journal: readonly string[]): string[] {
       ? [`It is unhealthy: ${health.reason ?? "the health check is failing"}`]
       : []),
     ...explainCollisions(unit),
+    ...(unit.claimCollisions ?? []).map(
+      (other) => `It shares ${other.claim} with ${other.unit}. Move or unload one of them.`,
+    ),
     ...(health?.code === "check-unable" ? [`Its health check cannot run: ${health.reason}`] : []),
     ...(journal.length > 0
       ? ["Recent log entries:", ...journal.map((line) => `    | ${line}`), suggest(`logs ${name}`)]

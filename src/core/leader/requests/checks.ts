@@ -206,12 +206,12 @@ function noRoom(
   );
 }
 
-// The scheduler keeps placed units with the same port apart. It does not place global units or new definitions of placed units,
+// The scheduler keeps placed units with the same claim apart. It does not place global units or new definitions of placed units,
 // so these requests are refused if they would cause a collision.
 
-/** Checks units that get these definitions and, if given, this desired state. @throws FlotillaError `port-taken` */
-export function refuseTakenPorts(view: View, units: readonly Unit[], desired: Desired | undefined): void {
-  const names = units.filter(({ flotilla }) => flotilla.ports.length > 0).map(({ name }) => name);
+/** Checks units that get these definitions and, if given, this desired state. @throws FlotillaError `port-taken`, `claim-taken` */
+export function refuseTakenClaims(view: View, units: readonly Unit[], desired: Desired | undefined): void {
+  const names = units.filter(({ claims }) => claims.length > 0).map(({ name }) => name);
   if (names.length === 0 || desired === "inactive") return;
   const before = new Map(names.map((name) => [name, collisionsOf(view, name)]));
   const assumed = { desired: new Map(desired ? units.map(({ name }) => [name, desired]) : []) };
@@ -221,8 +221,8 @@ export function refuseTakenPorts(view: View, units: readonly Unit[], desired: De
   });
 }
 
-/** Checks the global units that a machine gets with this metadata. @throws FlotillaError `port-taken` */
-export function refuseTakenPortsOn(view: View, machine: Enrolment): void {
+/** Checks the global units that a machine gets with this metadata. @throws FlotillaError `port-taken`, `claim-taken` */
+export function refuseTakenClaimsOn(view: View, machine: Enrolment): void {
   for (const name of view.catalog.globals)
     refuseNew(view, name, collisionsOf(view, name), collisionsOf(view, name, { machines: [machine] }));
 }
@@ -234,16 +234,18 @@ function refuseNew(
   before: readonly MachineCollision[],
   after: readonly MachineCollision[],
 ): void {
-  const found = after.find(({ unit, port }) => !before.some((old) => old.unit === unit && old.port === port));
+  const found = after.find(
+    ({ unit, claim }) => !before.some((old) => old.unit === unit && old.claim === claim),
+  );
   if (!found) return;
-  const { unit, port, machine } = found;
+  const { unit, claim, port, machine } = found;
   const apart = [name, unit].some((one) => catalog.globals.has(one))
     ? "give the units different machines with MachineMetadata="
     : `first run flotillactl move ${name}`;
   throw new FlotillaError(
-    "port-taken",
-    `${name} needs port ${port}, which ${unit} uses on ${callByAddress(machine)}; nothing was changed`,
-    { at: name, hint: `choose another port, unload ${unit}, or ${apart}` },
+    port ? "port-taken" : "claim-taken",
+    `${name} needs ${claim}, which ${unit} uses on ${callByAddress(machine)}; nothing was changed`,
+    { at: name, hint: `choose another ${port ? "port" : "one"}, unload ${unit}, or ${apart}` },
   );
 }
 

@@ -14,7 +14,7 @@ import { heldOn } from "../decisions/machine-loss.ts";
 import { untilObserved } from "../first-observation.ts";
 import type { Leader } from "../leader.ts";
 import { resultOf } from "../propose.ts";
-import { checkUnit, refuseTakenPorts, refuseTakenPortsOn, refuseUnloadable } from "./checks.ts";
+import { checkUnit, refuseTakenClaims, refuseTakenClaimsOn, refuseUnloadable } from "./checks.ts";
 import type { GivenUnit } from "./given-unit.ts";
 import type { EvictionCause } from "./hooks.ts";
 import { bytesOf, listBriefly, proposeSubmission, refuseOversized } from "./large-submissions.ts";
@@ -200,7 +200,7 @@ function requestsOnMachines(leader: Leader) {
 
 function enrolCommand(view: View, machine: Enrolment): Command {
   const metadata = { ...machine.metadata, ...view.state.machines.get(machine.id)?.dynamicMetadata };
-  refuseTakenPortsOn(view, { ...machine, metadata });
+  refuseTakenClaimsOn(view, { ...machine, metadata });
   return { kind: "enrol", machine };
 }
 
@@ -212,7 +212,7 @@ function metadataCommand(view: View, changes: readonly MetadataChange[]): Comman
     for (const { key, value } of changes.filter((change) => change.machine === id))
       metadata[key] = value ?? machine.enrolledMetadata[key] ?? "";
     checkEviction(view, { ...machine, metadata }, "metadata");
-    refuseTakenPortsOn(view, { ...machine, metadata });
+    refuseTakenClaimsOn(view, { ...machine, metadata });
   }
   return { kind: "set-metadata", changes };
 }
@@ -337,7 +337,7 @@ export function desireCommand(
     if (unit && !isPart(name)) checkUnit(unit, desired, view.state.format);
   }
   const units = names.flatMap((name) => view.catalog.get(name) ?? []);
-  refuseTakenPorts(view, units, desired);
+  refuseTakenClaims(view, units, desired);
   const all = withParts(view, names).filter((name) => !isOnDemand(name));
   const down = desired === "launched" ? all.filter((name) => !isUp(leader, name)) : [];
   return { kind: "set-desired", names: all, desired, again: withUsers(view, down) };

@@ -13,7 +13,7 @@ import { ownersOfParts, storedUnits, withUsers } from "../../schedule/wanted.ts"
 import { parseWithDropIns, positionIn } from "../../unit/file.ts";
 import { isPart, refuseEmpty, type Unit } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
-import { checkGroups, checkUnit, refuseOutgrown, refusePackagedNames, refuseTakenPorts } from "./checks.ts";
+import { checkGroups, checkUnit, refuseOutgrown, refusePackagedNames, refuseTakenClaims } from "./checks.ts";
 import { type GivenUnit, isChange, isReworded, mapInTurns, readGiven, TURN_UNITS } from "./given-unit.ts";
 import type { Preparation, Stage, Submission, UnitWarning } from "./hooks.ts";
 
@@ -63,7 +63,7 @@ export async function submitUnits(
   if (replace) refuseOutgrown(view, units);
   // Without `replace`, a known unit keeps its definition.
   const resulting = units.map((unit) => (replace ? unit : (view.catalog.get(unit.name) ?? unit)));
-  refuseTakenPorts(view, resulting, desired);
+  refuseTakenClaims(view, resulting, desired);
   const outcomes = await agree(submitCommand({ ...submission, units }), units);
   const asked = new Set(namesOf(wanted));
   const own = (outcomes as Omit<Submitted, "warnings">[]).filter(({ name }) => asked.has(name));

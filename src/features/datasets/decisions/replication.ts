@@ -6,8 +6,8 @@ import { supports } from "../../../core/format.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
 import { isRunning } from "../../../core/reconcile/plan.ts";
-import { refusals } from "../../../core/schedule/constraint.ts";
-import { failoverTargetOf, rank } from "../../../core/schedule/schedule.ts";
+import { isClaimRefusal, refusals } from "../../../core/schedule/constraint.ts";
+import { rank } from "../../../core/schedule/schedule.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { type Attachment, fileMode } from "../../../core/unit/attachment.ts";
 import { archivedBy, volumeNameIn } from "../options/data.ts";
@@ -153,12 +153,24 @@ function decideReplication(
   return { task: { kind: "replace-standby", unit, number: copy.number, machine } };
 }
 
+/**
+ * The machines that may keep the replica of a service, best first. Those where a neighbour holds one of its claims come last: the
+ * service cannot start there, but any other machine can restore from them.
+ */
+export function eligibleStandbys(view: View, unit: string): string[] {
+  const group = view.catalog.group(unit);
+  return rank(view, group)
+    .inOrder.filter(({ id }) => id !== view.homeOf(unit))
+    .map((machine) => ({ id: machine.id, against: refusals(view, group, machine) }))
+    .filter(({ against }) => against.every((refusal) => isClaimRefusal(view, group, refusal)))
+    .sort((a, b) => a.against.length - b.against.length)
+    .map(({ id }) => id);
+}
+
 /** Tries each eligible machine once. If all of them fail, replication returns to the standby that has a replica. */
 function nextStandby(view: View, unit: string, { machine, copy, fallback }: NewestData): string | undefined {
-  const group = view.catalog.group(unit);
   const excluded = [machine, copy?.machine, ...(fallback?.tried ?? [])];
-  const eligible = rank(view, group).inOrder.filter((one) => refusals(view, group, one).length === 0);
-  const ids = eligible.map(({ id }) => id);
+  const ids = eligibleStandbys(view, unit);
   return ids.find((id) => !excluded.includes(id)) ?? ids.find((id) => id === fallback?.copy.machine);
 }
 
@@ -239,7 +251,7 @@ export function chooseStandby(view: View, unit: string): CommandOf<"copy-place">
     return undefined;
   const host = state.machines.get(newest.copy?.machine ?? "");
   if (host && mayReturn(host) && host.status !== "lost") return undefined;
-  const machine = failoverTargetOf(view, catalog.group(unit), home)?.id;
+  const [machine] = eligibleStandbys(view, unit);
   return machine === undefined ? undefined : { kind: "copy-place", unit, stay: newest.stay, machine };
 }
 

@@ -141,4 +141,31 @@ test("nothing is chosen while the service moves, nor for one that is saved to a 
   assert.is(choose(), undefined);
 });
 
+/** The service of `scene`, and a unit with the same port. */
+function withRival() {
+  const cluster = scene();
+  const rival = "[Service]\nExecStart=/bin/rival\n[X-Flotilla]\nPort=db:5432\n";
+  cluster.submit({ "rival.service": rival, "port.service": `${rival}${follows}` }, "launched");
+  const placeRival = (machine: string) =>
+    cluster.do({
+      ...{ kind: "place", machine, bootId: `boot-of-${machine}`, reason: "test" },
+      units: [{ unit: "rival.service", exclusive: false, resources: [] }],
+    });
+  return { ...cluster, placeRival };
+}
+
+test("a unit avoids the standby of a service with which it cannot share a machine", () => {
+  const { choose, view } = withRival();
+  assert.is(choose(), "m2");
+  assert.is(schedule(view(), "rival.service").decision.machine, "m3");
+});
+
+test("a rival's machine becomes the standby only if the data would otherwise have no replica", () => {
+  const { choose, placeRival, lose } = withRival();
+  placeRival("m2");
+  assert.is(choose(), "m3");
+  lose("m3");
+  assert.is(choose(), "m2");
+});
+
 test.run();
