@@ -28,12 +28,12 @@ function convert(block: string): string {
   return `\n### ${name}\n\n${usage === name ? "" : `\`${usage}\`\n`}${paragraph}`;
 }
 
-/** The body of a manual page as Markdown, without the examples, which the guides replace. It understands only the macros that roff.ts writes. */
+/** The body of a manual page as Markdown. It understands only the macros that roff.ts writes. */
 const toMarkdown = ({ body }: Page): string =>
   body
     .join("\n")
     .split(/\n(?=\.(?:SH|SS|TP|PP)\b)/)
-    .filter((block) => !block.startsWith(".SH SEE ALSO") && !block.includes("\\&Examples:"))
+    .filter((block) => !block.startsWith(".SH SEE ALSO"))
     .map(convert)
     .join("\n")
     .replace(/\n{3,}/g, "\n\n")
