@@ -52,8 +52,8 @@ export const solitaryFiles = inFolder(
   storage/sync-wireguard units/resolver`,
 );
 
-/** These import TypeScript by an absolute path, so `npm test` runs them under tsx instead of compiling them. */
-export const uncompiledFiles = inFolder("test", "released/format");
+/** These import TypeScript by an absolute path or in a child process, so `npm test` runs them under tsx, uncompiled. */
+export const uncompiledFiles = inFolder("test", "cli/hangup released/format");
 
 /** These compute for long. `npm test` starts them first, so that no core is idle at the end. */
 export const longFiles = inFolder(
