@@ -180,7 +180,7 @@ export function updateStandby(view: View, machine: MachineRecord): string[] {
 }
 
 /** The machine that would take the group if its present one were lost. */
-export const failoverTargetOf = (
+const failoverTargetOf = (
   view: View,
   group: readonly string[],
   home: MachineRecord,

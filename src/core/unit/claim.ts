@@ -18,7 +18,7 @@ export interface Claim {
 
 export const portClaim = (port: Pick<NamedPort, "port" | "protocol">): Claim => ({
   option: "Port=",
-  title: `port ${formatPort({ name: "", ...port })}`,
+  title: `port ${formatPort(port)}`,
   space: port.protocol,
   first: BigInt(port.port),
   last: BigInt(port.port),

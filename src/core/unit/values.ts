@@ -159,7 +159,7 @@ export interface NamedPort {
 }
 
 /** `80` or `53/udp`. */
-export const formatPort = ({ port, protocol }: NamedPort): string =>
+export const formatPort = ({ port, protocol }: Pick<NamedPort, "port" | "protocol">): string =>
   protocol === "udp" ? `${port}/udp` : String(port);
 
 /** `redis:6379`, `dns:53/udp`; a name is that of a service (RFC 6335, 5.1). */

@@ -448,8 +448,6 @@ function createHealthChecks(context: Leader): HealthChecks {
   };
 }
 
-// Recovery
-
 // Roles
 
 /** Asks units with Role= which of their roles they have now. The units decide that among themselves, so it is not recorded. */

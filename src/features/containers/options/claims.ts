@@ -10,13 +10,12 @@ import { parseAddress } from "../../addresses/options.ts";
 /** Returns the values of a Quadlet option, followed by those of the equivalent flags in `PodmanArgs=`. */
 type Settings = (key: string, ...flags: string[]) => string[];
 
-/** `prefix` is that of Quadlet's sections: `X-` in a generated service, and empty in its source. */
-export function readClaims(ctx: ParseContext, prefix: "X-" | "" = "X-"): Claim[] {
-  const container = settingsOf(ctx, `${prefix}Container`);
+export function readClaims(ctx: ParseContext): Claim[] {
+  const container = settingsOf(ctx, "X-Container");
   return [
     ...nameClaims("ContainerName=", "container name", container("ContainerName", "--name")),
     ...container("PublishPort", "--publish", "-p").flatMap(publishedClaims),
-    ...networkClaims(settingsOf(ctx, `${prefix}Network`), ctx.name.name),
+    ...networkClaims(settingsOf(ctx, "X-Network"), ctx.name.name),
   ];
 }
 

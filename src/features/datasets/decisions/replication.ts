@@ -157,7 +157,7 @@ function decideReplication(
  * The machines that may keep the replica of a service, best first. Those where a neighbour holds one of its claims come last: the
  * service cannot start there, but any other machine can restore from them.
  */
-export function eligibleStandbys(view: View, unit: string): string[] {
+function eligibleStandbys(view: View, unit: string): string[] {
   const group = view.catalog.group(unit);
   return rank(view, group)
     .inOrder.filter(({ id }) => id !== view.homeOf(unit))
