@@ -9,17 +9,11 @@ import {
   writeUnits,
 } from "../../../src/api/views/unit-cache.ts";
 import { leading } from "../../core/leader/leading.ts";
+import { finish } from "../../finish.ts";
 import { createRandomCourse } from "../random-course.ts";
 
 /** Small steps in time: whatever changes shows between two of them. */
 const STEP_MS = 20;
-
-function finish<T>(work: Generator<void, T>): T {
-  for (;;) {
-    const piece = work.next();
-    if (piece.done) return piece.value;
-  }
-}
 
 async function adventure(seed: number) {
   const cluster = await leading("m1", "m2", "m3");

@@ -8,6 +8,7 @@ import { draftOf } from "../../../src/core/schedule/draft.ts";
 import { parseUnit } from "../../../src/core/unit/unit.ts";
 import { simulateLoss } from "../../../src/features/readiness/decisions.ts";
 import { leading } from "../../core/leader/leading.ts";
+import { finish } from "../../finish.ts";
 
 const unit = (section, ...lines) => `[Service]\nExecStart=/bin/podman\n[${section}]\n${lines.join("\n")}\n`;
 const container = (...lines) => unit("X-Container", ...lines);
@@ -15,13 +16,6 @@ const port = (value) => container(`PublishPort=${value}`);
 const subnet = (value, ...lines) => unit("X-Network", `Subnet=${value}`, ...lines);
 const cache = container("ContainerName=cache");
 const [a, b] = ["a.service", "b.service"];
-
-function finish(work) {
-  for (;;) {
-    const { done, value } = work.next();
-    if (done) return value;
-  }
-}
 
 for (const [first, second, claim] of [
   [cache, cache, "the container name cache"],

@@ -7,6 +7,7 @@ import { draftOf } from "../../../../src/core/schedule/draft.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
 import { simulateLoss } from "../../../../src/features/readiness/decisions.ts";
 import { requestRollout } from "../../../../src/features/rollouts/requests.ts";
+import { finish } from "../../../finish.ts";
 import { machine } from "../../cluster/state.ts";
 import { leading } from "../leading.ts";
 import { holdStop } from "../link.ts";
@@ -14,13 +15,6 @@ import { holdStop } from "../link.ts";
 const service = (port, fleet = "", version = 1) =>
   `[Service]\nExecStart=/bin/web ${version}\n[X-Fleet]\n${fleet}\n[X-Flotilla]\nPort=http:${port}\n`;
 const global = (port, fleet = "") => service(port, `Global=yes\n${fleet}`);
-
-function finish(work) {
-  for (;;) {
-    const { done, value } = work.next();
-    if (done) return value;
-  }
-}
 
 async function scene(...machines) {
   const cluster = await leading(...machines);
