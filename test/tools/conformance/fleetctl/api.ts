@@ -37,8 +37,9 @@ export class Refusal extends Error {
 /** fleetctl's requests, as it sends them to a unix socket: the host is a word, and a unit is named by a whole URL. */
 export class Api {
   readonly #socketPath: string;
-  // As many idle connections as Go keeps.
-  readonly #agent = new Agent({ keepAlive: true, maxFreeSockets: 2 });
+  // As many idle connections as Go keeps. Unlike fleetctl's, they outlive a command, so they must expire before the member closes
+  // them: that news is slow to pass the tunnel.
+  readonly #agent = new Agent({ keepAlive: true, maxFreeSockets: 2, timeout: 2_000 });
 
   constructor(socketPath: string) {
     this.#socketPath = socketPath;
