@@ -99,11 +99,11 @@ async function saveData(leader: Leader, service: string, owner: string): Promise
   const dataset = view.state.newestData.get(owner);
   // An empty directory has no record.
   if (!dataset) return;
-  const { directory, isRestored, backupUnit, finalBackupUnits, standby } = specOf(view.catalog, owner);
-  if (isRestored && !isCurrent(view, owner, dataset))
+  const { directory, protection, backupUnit, finalBackupUnits, standby } = specOf(view.catalog, owner);
+  if (protection === "snapshots" && !isCurrent(view, owner, dataset))
     throw notSaved(`the latest data of ${owner} were not restored`);
   if (directory !== undefined) await home.link.flushData(directory);
-  if (!isRestored) return;
+  if (protection !== "snapshots") return;
   const by = owner === service ? finalBackupUnits[0] : backupUnit;
   if (by === undefined) throw notSaved(`${owner} can be saved only while it runs`);
   await awaitFirstStandby(leader, owner);

@@ -166,6 +166,11 @@ export const hooks: StateHooks = {
   initial: () => ({ syncVolumes: new Map() }),
   commands,
   wording,
+  datasetForgotten: ({ state: { syncVolumes } }, unit) => {
+    for (const [name, volume] of syncVolumes) if (volume.unit === unit) syncVolumes.delete(name);
+  },
+  importMachine: ({ syncVolumes }, unit) =>
+    [...syncVolumes.values()].find((one) => one.unit === unit && one.phase !== "creating")?.primary.machine,
   restored: ({ syncVolumes }) => ({
     syncVolumes: new Map(
       [...syncVolumes].map(([name, volume]) => [name, { ...volume, isUnconfirmed: true }]),

@@ -4,7 +4,6 @@ import { matchGlob } from "../../../core/unit/glob.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { isBelow, normalizePath } from "../../../core/unit/values.ts";
-import { volumeNameIn } from "../options/data.ts";
 import { isTemporary, type StateDirectory } from "../options/state-directories.ts";
 import type { DatasetPaths } from "../state/dataset.ts";
 import { remedyForUnsaved } from "./saved-directories.ts";
@@ -151,9 +150,9 @@ export const isWithin = ({ kind, text, privatePath = text }: StateDirectory, pat
 export function isProtected(view: View, unit: string): boolean {
   const { catalog } = view;
   const spec = specOf(catalog, unit);
-  if (spec.isRestored) return true;
+  if (spec.protection === "snapshots") return true;
   // A synchronous volume has rules of its own.
-  if (volumeNameIn(spec.directory) !== undefined) return false;
+  if (spec.protection === "sync") return false;
   const { exclusive, maxDataLossMs, primary } = catalog.get(unit)?.flotilla ?? {};
   if (maxDataLossMs === Number.POSITIVE_INFINITY) return false;
   if (ownStateOf(catalog, unit)) return exclusive === true || maxDataLossMs !== undefined || spec.isManaged;

@@ -69,9 +69,10 @@ export const isBackupLeaving = ({ state, catalog }: View, unit: string, machine:
 export function futureBackupUnit(view: View, unit: string): { by: string; isNoted: boolean } | undefined {
   const { state, catalog } = view;
   const placement = state.placements.get(unit);
-  const { isRestored, finalBackupUnits } = specOf(catalog, unit);
+  const { protection, finalBackupUnits } = specOf(catalog, unit);
   const by = finalBackupUnits.find((one) => state.placements.get(one)?.exclusive);
-  if (!supports(state, "newest-data") || !placement || by === undefined || !isRestored) return undefined;
+  if (!supports(state, "newest-data") || !placement || by === undefined || protection !== "snapshots")
+    return undefined;
   return { by, isNoted: state.newestData.get(unit)?.stay === placementNumberOf(placement) };
 }
 

@@ -95,8 +95,9 @@ export function decideVerification(
 function mayHaveFailedRestore(view: View, unit: string): boolean {
   const dataset = view.state.newestData.get(unit);
   const previous = view.state.stays.get(unit)?.at(-2);
-  const { isRestored, standby } = specOf(view.catalog, unit);
-  if (!dataset || !previous || !isRestored || standby || !isCurrent(view, unit, dataset)) return false;
+  const { protection, standby } = specOf(view.catalog, unit);
+  if (!dataset || !previous || protection !== "snapshots" || standby || !isCurrent(view, unit, dataset))
+    return false;
   return previous.machine !== dataset.machine && (dataset.restoredAt ?? 0) < previous.since;
 }
 

@@ -15,8 +15,8 @@ import type { DatasetPaths } from "../state/dataset.ts";
 export interface DatasetSpec {
   /** It has a backup or restore unit. */
   readonly isManaged: boolean;
-  /** It starts from its latest snapshot wherever it is placed, because no mount or volume brings its data along. */
-  readonly isRestored: boolean;
+  /** What brings its data to another machine: its latest snapshot, a synchronous volume, or a mount that its restore unit needs. */
+  readonly protection: "none" | "snapshots" | "sync" | "mount";
   /** The first of its backup units. */
   readonly backupUnit: string | undefined;
   /** The backup units that can save it after it has stopped. */
@@ -43,7 +43,7 @@ const specs = new WeakMap<readonly string[], Map<string, DatasetSpec>>();
 
 const unmanaged: DatasetSpec = {
   isManaged: false,
-  isRestored: false,
+  protection: "none",
   backupUnit: undefined,
   finalBackupUnits: [],
   directory: undefined,
@@ -76,16 +76,17 @@ function readSpec(catalog: Catalog, service: string, names: readonly string[]): 
     return type === "mount" && volume?.access !== "local";
   };
   const directory = settings.find((one) => one.backupDirectory)?.backupDirectory;
-  const isRestored =
-    restores.length > 0 &&
-    volumeNameIn(directory) === undefined &&
-    !restores.some(({ name }) => [...catalog.requirements(name)].some(bringsData));
-  const limitsMs = isRestored
-    ? settings.flatMap((one) => one.maxDataLossMs ?? one.backup?.maxAgeMs ?? [])
-    : [];
+  let protection: DatasetSpec["protection"] = restores.length > 0 ? "snapshots" : "none";
+  if (volumeNameIn(directory) !== undefined) protection = "sync";
+  else if (restores.some(({ name }) => [...catalog.requirements(name)].some(bringsData)))
+    protection = "mount";
+  const limitsMs =
+    protection === "snapshots"
+      ? settings.flatMap((one) => one.maxDataLossMs ?? one.backup?.maxAgeMs ?? [])
+      : [];
   return {
     isManaged: settings.length > 0,
-    isRestored,
+    protection,
     backupUnit: backups[0]?.name,
     finalBackupUnits: backups
       .filter(
@@ -101,7 +102,7 @@ function readSpec(catalog: Catalog, service: string, names: readonly string[]): 
 }
 
 export const isRestored = ({ catalog }: View, service: string): boolean =>
-  specOf(catalog, service).isRestored;
+  specOf(catalog, service).protection === "snapshots";
 
 /**
  * The restore unit that runs before each start of the service, because the service requires it. `isRestored` also counts one that

@@ -2,6 +2,7 @@ import { type ApplyContext, decision, done, refused, request } from "../../../co
 import { leaseDelayMs } from "../../../core/cluster/leases.ts";
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import type { Answer, ClusterState, Placement } from "../../../core/cluster/state.ts";
+import { hooksOf } from "../../../core/feature.ts";
 import { supports } from "../../../core/format.ts";
 import type { Proof } from "../../../core/lease/proof.ts";
 import type { KeyPair } from "../../../core/machine/ssh/keys.ts";
@@ -379,13 +380,21 @@ function acceptDataLoss(ctx: ApplyContext, { unit }: { unit: string }): Answer {
   });
 }
 
+declare module "../../../core/cluster/hooks.ts" {
+  interface StateHooks {
+    /** The record of the service's data has been deleted. */
+    datasetForgotten?(ctx: ApplyContext, unit: string): void;
+    /** The only machine on which the feature's storage would receive imported data. */
+    importMachine?(state: ClusterState, unit: string): string | undefined;
+  }
+}
+
 function forgetDataset(ctx: ApplyContext, { unit }: { unit: string }): Answer {
   if (ctx.state.replicaSets.has(unit)) return forgetReplicaSet(ctx, unit);
   const dataset = ctx.state.newestData.get(unit);
   if (!dataset) return notFound(unit);
   ctx.state.newestData.delete(unit);
-  for (const [name, volume] of ctx.state.syncVolumes)
-    if (volume.unit === unit) ctx.state.syncVolumes.delete(name);
+  for (const hooks of hooksOf("state")) hooks.datasetForgotten?.(ctx, unit);
   ctx.changes.units.add(unit);
   ctx.tell({ kind: "data-forgotten", unit, latest: locationOf(dataset) });
   return done();
@@ -398,9 +407,9 @@ function importDataset(
 ): Answer {
   const address = state.machines.get(machine)?.address;
   if (address === undefined) return refused("machine-not-found", `no such machine: ${machine}`);
-  const volume = [...state.syncVolumes.values()].find((one) => one.unit === unit && one.phase !== "creating");
-  const home = state.placements.get(unit) ?? volume?.primary;
-  if (state.newestData.get(unit)?.stay || (home?.machine ?? machine) !== machine)
+  const [required] = hooksOf("state").flatMap((hooks) => hooks.importMachine?.(state, unit) ?? []);
+  const home = state.placements.get(unit)?.machine ?? required ?? machine;
+  if (state.newestData.get(unit)?.stay || home !== machine)
     return refused("dataset-in-use", `${unit} has other data already, or is on another machine`);
   const departure = { at: 0, savedAt: null, isFailover: false };
   state.newestData.set(unit, { stay: 0, machine, address, isMarked: false, staleStay: null, departure });
