@@ -32,6 +32,8 @@ export interface FlotillaOption extends DocumentedOption {
   isSingleIn?(ctx: ParseContext): boolean;
   /** Whether a value is a shell command, in which `;` does not look like a comment. */
   isCommand?(value: string): boolean;
+  /** Whether this change of the value takes effect without a restart, and leaves the generated units as they are. */
+  changesLive?(before: string, after: string): boolean;
   /** A warning for a value that does not mean what its author probably thinks. */
   describeMisread?(value: string): string | undefined;
   /** Whether the values have a spelling that release 0.5.0 refused. */

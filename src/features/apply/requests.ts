@@ -15,6 +15,7 @@ import { refuseParts, type Submitted, submitUnits } from "../../core/leader/requ
 import { reasonToLeave } from "../../core/schedule/constraint.ts";
 import { createView, type View } from "../../core/schedule/view.ts";
 import { orphans } from "../../core/schedule/wanted.ts";
+import { isLiveChange } from "../../core/unit/live-change.ts";
 import { parseUnit, type Unit } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { planRelease } from "../rollouts/requests.ts";
@@ -124,6 +125,8 @@ export interface Checked {
   readonly outcome: Outcome;
   /** Why the new definition would move the unit off its machine. */
   readonly leaves?: string;
+  /** The new settings take effect without a restart. */
+  readonly isLive?: true;
 }
 
 /** Predicts a submission with `replace`, including its errors. Changes nothing. */
@@ -133,11 +136,20 @@ export async function checkUnits(leader: Leader, given: readonly GivenUnit[]): P
   await refuseUnloadable(leader, given);
   await submitUnits(leader, given, { desired: undefined, replace: true }, async (command, units) => {
     const outcomes = outcomesOf(view.state, command);
+    const live = await mapInTurns(
+      units,
+      (unit) => isLiveChange(view.catalog.get(unit.name), unit) && unit.name,
+    );
     asIf(view, units, () => {
       for (const { name, outcome } of outcomes) {
         const machine = view.state.machines.get(view.state.placements.get(name)?.machine ?? "");
         const leaves = outcome === "replaced" && machine ? reasonToLeave(view, name, machine) : undefined;
-        checked.push({ name, outcome, ...(leaves === undefined ? {} : { leaves }) });
+        checked.push({
+          name,
+          outcome,
+          ...(leaves === undefined ? {} : { leaves }),
+          ...(live.includes(name) && { isLive: true }),
+        });
       }
     });
     return outcomes;

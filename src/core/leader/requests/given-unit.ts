@@ -1,6 +1,7 @@
 import { FlotillaError } from "../../../util/error.ts";
 import type { View } from "../../schedule/view.ts";
 import { type Attachment, dropInMode } from "../../unit/attachment.ts";
+import { isLiveChange } from "../../unit/live-change.ts";
 import { type GivenFile, parseUnit, parseUnitWith, type Unit } from "../../unit/unit.ts";
 
 /** A unit as a user submits it. */
@@ -45,11 +46,15 @@ const filesOfUnit = ({ state }: View, name: string): readonly Attachment[] =>
   state.units.get(name)?.files ?? [];
 
 /** Whether only comments have changed. systemd then reloads the file, and the unit keeps running. */
-export function isReworded({ state }: View, { name, hash, text, attachments }: Unit): boolean {
+function isReworded({ state }: View, { name, hash, text, attachments }: Unit): boolean {
   const known = state.units.get(name);
   const isSame = JSON.stringify(known?.files ?? []) === JSON.stringify(attachments);
   return known !== undefined && known.hash === hash && known.text !== text && isSame;
 }
+
+/** Whether the definition has changed in a way that restarts nothing. */
+export const changesInPlace = (view: View, unit: Unit): boolean =>
+  isReworded(view, unit) || isLiveChange(view.catalog.get(unit.name), unit);
 
 /** Whether the unit is new to the cluster, or has a different definition there. */
 export function isChange({ state }: View, { name, text, attachments }: Unit): boolean {

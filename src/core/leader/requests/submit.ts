@@ -14,7 +14,7 @@ import { parseWithDropIns, positionIn } from "../../unit/file.ts";
 import { isPart, refuseEmpty, type Unit } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
 import { checkGroups, checkUnit, refuseOutgrown, refusePackagedNames, refuseTakenClaims } from "./checks.ts";
-import { type GivenUnit, isChange, isReworded, mapInTurns, readGiven, TURN_UNITS } from "./given-unit.ts";
+import { changesInPlace, type GivenUnit, isChange, mapInTurns, readGiven, TURN_UNITS } from "./given-unit.ts";
 import type { Preparation, Stage, Submission, UnitWarning } from "./hooks.ts";
 
 /** The result for one submitted unit, with warnings for its author. */
@@ -91,7 +91,7 @@ function submitCommand(submission: Submission): CommandOf<"submit"> {
     : [];
   const changed = units.filter(
     (unit) =>
-      (isChange(view, unit) && !isReworded(view, unit)) ||
+      (isChange(view, unit) && !changesInPlace(view, unit)) ||
       (desired === "launched" && !isOnDemand(unit.name) && !isUp(leader, unit.name)),
   );
   let command: CommandOf<"submit"> = {
@@ -145,10 +145,10 @@ function warningsOfExclusive({ outsiders, setup, slice }: Unit, lease: LeasePara
 
 /**
  * An unchanged unit keeps its parts, because this version may generate different ones than the previous version. `renew` replaces
- * them anyway, unless only comments have changed, which must restart nothing.
+ * them anyway, unless the change must restart nothing.
  */
 export const keepsParts = (view: View, unit: Unit, renew: boolean): boolean =>
-  isReworded(view, unit) || (!renew && !isChange(view, unit));
+  changesInPlace(view, unit) || (!renew && !isChange(view, unit));
 
 /** The parts to submit with a unit. */
 export const partsFor = (view: View, unit: Unit, areKept: boolean): Unit[] =>

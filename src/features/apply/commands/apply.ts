@@ -88,7 +88,9 @@ async function applySurvey(
     session,
     units.map((local) => ({ name: local.unit.name, known: known.get(local.unit.name), local })),
   ).catch(rethrowFor(units));
-  const released = plan.changes.filter(({ contents }) => contents === "new" || contents === "changed");
+  const released = plan.changes.filter(
+    ({ contents, isLive }) => contents === "new" || (contents === "changed" && !isLive),
+  );
   tellPublicPorts(released.map(({ local }) => local.unit));
   for (const note of describeMissingBackups(released)) tell(note);
   await snapshotBeforeRelease(

@@ -80,6 +80,7 @@ function describeChange(change: Change, call: Call): string {
   if (contents === "new") return change.local.unit.compose ? `will be ${desired}` : desired;
   if (contents === "same") return state.join();
   if (contents === "reworded") return ["only comments differ", ...state].join(", ");
+  if (change.isLive) return ["needs no restart", ...state].join(", ");
   if (!needsVerification(change)) return [...state, "definition changed"].join(", ");
   const machine = known?.machine ? call(known.machine) : undefined;
   if (leaves !== undefined) return `will move off ${machine}: ${leaves}`;

@@ -105,6 +105,8 @@ export interface Change extends Candidate {
   readonly desired: DesiredState;
   /** Why the unit must leave its machine. */
   readonly leaves: string | undefined;
+  /** Its new settings take effect without a restart. */
+  readonly isLive?: boolean;
   /** The unit should already be running, but has failed or fits on no machine. */
   readonly isDown: boolean;
   /** A replica that waits for an absent machine while other replicas serve. Nothing waits for it. */
@@ -176,6 +178,7 @@ export function planApply(
       contents: contents === "same" && answer?.outcome === "replaced" ? "changed" : contents,
       desired,
       leaves: answer?.leaves,
+      ...(answer?.isLive && { isLive: true }),
       isDown: isDown(unit, desired),
       isSpare: isSpare(unit, replicas),
     };

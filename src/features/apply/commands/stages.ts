@@ -65,8 +65,8 @@ export interface Step {
 export type Stage = readonly Step[];
 
 /** Whether the change restarts a running unit. */
-export const needsVerification = ({ contents, known, desired }: Change): boolean =>
-  contents === "changed" && known?.desired === "launched" && desired === "launched";
+export const needsVerification = ({ contents, known, desired, isLive }: Change): boolean =>
+  contents === "changed" && !isLive && known?.desired === "launched" && desired === "launched";
 
 /**
  * Orders the changes, dependencies first. Running instances of a template change one at a time, so that the others keep

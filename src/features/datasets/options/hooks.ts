@@ -111,6 +111,7 @@ const dataOptions: readonly FlotillaOption[] = [
       "Replicates Data= to the disk of the failover target. yes uses btrfs if the directory is in the pool or on btrfs on every eligible machine, and " +
       "otherwise restic. sync mirrors every write, on a volume of at least SIZE (default: 2G). It can be combined with DataBackup=.",
     hasNewSpelling: isOff,
+    changesLive: (...values) => values.every((value) => /^sync\b/.test(value)),
   },
   {
     name: "DataSecret",
