@@ -12,10 +12,12 @@ import { formerLayout } from "../datasets/decisions/layout.ts";
 import { volumeNameIn } from "../datasets/options/data.ts";
 import type { VolumeCopy } from "../datasets/requests.ts";
 import { whyUnable } from "./decisions/establish.ts";
-import { declaredVolume, hasContents, roomOf, useOf, volumeNameOf } from "./decisions/hooks.ts";
+import { declaredBytes, declaredVolume, hasContents, useOf, volumeNameOf } from "./decisions/hooks.ts";
 import { findCopy, type StoredCopy } from "./decisions/observations.ts";
+import { largestSize, roundSize } from "./decisions/size.ts";
 import { lastResort, whyWaiting } from "./decisions/status.ts";
 import { forcePromotion, orderFor } from "./decisions/transitions.ts";
+import { largerSecondary } from "./decisions/volume.ts";
 import { imagePath } from "./scripts.ts";
 
 const CONNECT_MS_MAX = 10_000;
@@ -23,14 +25,19 @@ const CONNECT_MS_MAX = 10_000;
 /** The service is down while its data move into a volume or out of it, so a move that cannot succeed must not begin. */
 async function prepare({ leader, units }: Submission, kept: ReadonlySet<Unit>): Promise<Preparation> {
   const { view, syncVolumes } = leader;
-  const isInVolume = ({ name, flotilla }: Unit): boolean =>
-    volumeNameIn(formerLayout(view, name, flotilla.data?.directories ?? [])?.directory) !== undefined;
+  const isInVolume = (unit: Unit): boolean => formerVolume(view, unit) !== undefined;
   const changed = units.filter(
     (unit) =>
       !kept.has(unit) &&
       (unit.flotilla.data?.volumeBytes ? !isInVolume(unit) : declaredVolume(view, unit.name)),
   );
-  if (changed.length > 0) {
+  const resized = units.filter(
+    (unit) =>
+      unit.flotilla.data?.volumeBytes &&
+      unit.flotilla.data.volumeBytes !== declaredBytes(view, unit.name) &&
+      isInVolume(unit),
+  );
+  if (changed.length + resized.length > 0) {
     await untilConnected(
       leader,
       () => [...view.state.machines.values()],
@@ -45,7 +52,42 @@ async function prepare({ leader, units }: Submission, kept: ReadonlySet<Unit>): 
     const warning = bytes && (await checkImport(leader, unit, bytes));
     if (warning) warnings.set(unit.name, warning);
   }
+  for (const unit of resized) {
+    const warning = await checkResize(leader, unit);
+    if (warning) warnings.set(unit.name, warning);
+  }
   return { partsFor: () => [], unitsPerTurn: TURN_UNITS, warnings };
+}
+
+const formerVolume = (view: View, { name, flotilla }: Unit): string | undefined =>
+  volumeNameIn(formerLayout(view, name, flotilla.data?.directories ?? [])?.directory);
+
+/** Returns a warning if the new size has no effect now, or moves a copy. */
+async function checkResize(leader: Leader, unit: Unit): Promise<string | undefined> {
+  const { view, syncVolumes } = leader;
+  const name = formerVolume(view, unit) ?? "";
+  const volume = view.state.syncVolumes.get(name);
+  const bytes = roundSize(unit.flotilla.data?.volumeBytes ?? 0);
+  if (!volume || volume.contents === "outside") return checkImport(leader, unit, bytes);
+  if (bytes === volume.bytes) return undefined;
+  if (bytes < volume.bytes)
+    return `the volume keeps its ${formatSize(volume.bytes)}; to recover space, apply DataStandby=yes and then this size, and delete the former copies with flotillactl data delete`;
+  const seen = syncVolumes.observe(name);
+  let warning: string | undefined;
+  for (const copy of [volume.primary, volume.secondary ?? []].flat()) {
+    const most = largestSize(name, copy, seen);
+    if (most === undefined)
+      warning = `the room on machine ${copy.machine} is unknown, because it does not respond`;
+    if (most === undefined || most >= bytes) continue;
+    const lack = `machine ${copy.machine} has room for ${formatSize(Math.max(most, volume.bytes))} in /var/lib`;
+    const other = copy === volume.secondary ? largerSecondary(view, volume, bytes, seen) : undefined;
+    if (other !== undefined) return `${lack}, so the second copy is rebuilt on machine ${other}`;
+    throw new FlotillaError("volume-unavailable", `the volume cannot grow to ${formatSize(bytes)}: ${lack}`, {
+      at: unit.name,
+      hint: "nothing was changed; choose a smaller size, or free some space",
+    });
+  }
+  return warning;
 }
 
 /** Returns a warning if the volume will have only one copy. */
@@ -85,7 +127,8 @@ function checkExport({ view, syncVolumes }: Leader, unit: string): void {
   if (volume?.contents !== "inside") return;
   const { machine } = volume.primary;
   const [survey, usedBytes] = [syncVolumes.surveyOf(machine), syncVolumes.statusOf(unit)?.usedBytes ?? 0];
-  if (survey && roomOf(survey) >= usedBytes) return;
+  // This may use the machine's reserve, because it is the way to remove a volume that has taken all other room.
+  if (survey && survey.freeBytes >= usedBytes) return;
   const reason = survey ? `lacks the room for ${formatSize(usedBytes)}` : "does not respond";
   throw new FlotillaError(
     "volume-unavailable",

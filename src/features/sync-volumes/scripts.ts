@@ -23,6 +23,14 @@ export const engineFile = (): MachineFile => ({
   text: shellScript("features/sync-volumes/scripts/engine.sh"),
 });
 
+export const watcherFile = (): MachineFile => ({
+  path: `${unitDirectory}/flotilla-sync-watch.sh`,
+  text: [
+    ...["common", "layout", "pause"].map((name) => shellScript(`features/datasets/scripts/${name}.sh`)),
+    shellScript("features/sync-volumes/scripts/watch.sh"),
+  ].join("\n"),
+});
+
 export const copiesDirectory = "/var/lib/flotilla-copies";
 
 export const imagePath = ({ name, id }: Pick<StoredCopy, "name" | "id">): string =>
@@ -43,6 +51,7 @@ export function encodeOrder({ machines }: ClusterState, volume: SyncVolume, orde
     mount: isMounted ? "yes" : "no",
     address: machines.get(copy.machine)?.address,
     ...(peer && { peer, peer_copy: order.peer?.id }),
+    full: volume.isFull ? "yes" : "no",
     encrypted: isEncrypted ? "yes" : "no",
     record: Buffer.from(JSON.stringify(volume)).toString("base64"),
   };
@@ -78,6 +87,7 @@ export function parseReport(output: string): FullReport {
     usedBytes: count("used"),
     availableBytes: count("available"),
     wantedBytes: count("wanted"),
+    incomingBytes: count("incoming"),
     unsyncedBytes: count("unsynced"),
     problem: value("problem"),
   };

@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import { restoreState } from "../../../src/core/cluster/restore.ts";
 import { choosePlacement } from "../../../src/core/schedule/schedule.ts";
 import { createView } from "../../../src/core/schedule/view.ts";
+import { isLiveChange } from "../../../src/core/unit/live-change.ts";
 import { parseUnit } from "../../../src/core/unit/unit.ts";
 import { layoutForVolume } from "../../../src/features/datasets/decisions/layout.ts";
 import { datasetInVolume } from "../../../src/features/datasets/options/data.ts";
@@ -73,13 +74,44 @@ test("a volume grows when it fills, when it is declared larger, and for a restor
   assert.is(decide({ report: filled(0.6) }), undefined);
   assert.equal(decide({ report: filled(0.75) }), { bytes: 3 * GIB });
   assert.equal(decide({ report: filled(0.1) }, mirrored, "sync 8G"), { bytes: 8 * GIB });
-  assert.equal(decide({ report: `${filled(0.5)}\nwanted ${7 * GIB}` }), { bytes: 10 * GIB });
+  assert.equal(decide({ report: `${filled(0.5)}\nwanted ${7 * GIB}` }), { bytes: 7.3125 * GIB });
+});
+
+test("it grows ahead of a bulk load, but not for a restore that has its room", () => {
+  assert.equal(decide({ report: `${filled(0.4)}\nincoming ${2.01 * GIB}` }), { bytes: 4 * GIB });
+  assert.is(decide({ report: `${filled(0.9)}\nwanted ${1.9 * GIB}` }), undefined);
+  assert.equal(decide({ report: `${filled(0.9)}\nwanted ${1.7 * GIB}` }), { bytes: 3 * GIB });
+});
+
+test("a size or a restore that cannot fit takes no space", () => {
+  assert.is(decide({ report: filled(0.1) }, mirrored, "sync 900G"), undefined);
+  assert.is(decide({ report: `${filled(0.1)}\nwanted ${900 * GIB}` }), undefined);
+  assert.equal(decide({ report: filled(0.75) }, mirrored, "sync 900G"), { bytes: 3 * GIB });
+});
+
+test("a secondary without room is replaced, and kept until its successor is complete", () => {
+  const free = { b: 0.5 };
+  for (const { secondary, retired, bytes } of [
+    decide({ report: filled(0.75), free }),
+    decide({ report: filled(0.1), free }, mirrored, "sync 3G"),
+    decide({ report: `${filled(0.75)}\nproblem no room`, free }, { ...mirrored, bytes: 3 * GIB }),
+  ])
+    assert.equal([secondary.machine, retired[0].machine, bytes], ["c", "b", 3 * GIB]);
+  assert.is(decide({ report: filled(0.1), free: { b: 0 } }), undefined, "nothing needs the room");
+  assert.is(decide({ report: filled(0.75), free: { ...free, a: 1.4 } }), undefined, "too little is gained");
+});
+
+test("only a change of the size needs no restart", () => {
+  const isLive = (standby) => isLiveChange(service("sync"), service(standby));
+  assert.ok(isLive("sync 8G") && isLive("sync 1G\n# smaller"));
+  for (const standby of ["sync", "yes", "sync 8G\nData=/srv/more", "sync 8G\n[Service]\nNice=1"])
+    assert.not(isLive(standby), standby);
 });
 
 test("it does not grow without a measurement, or fill the disk of either machine", () => {
   assert.is(decide({}), undefined);
   for (const machine of ["a", "b"])
-    assert.equal(decide({ report: filled(0.85), free: { [machine]: 1.2 } }), { isFull: true });
+    assert.equal(decide({ report: filled(0.85), free: { [machine]: 1.2, c: 3.5 } }), { isFull: true });
 });
 
 test("the link is encrypted unless both machines declare a private network", () => {

@@ -7,6 +7,7 @@ import {
   untilMirrored,
 } from "../../e2e/fixtures/sync-cluster.ts";
 import {
+  acknowledgements,
   audit,
   longestPauseMs,
   untilWriting,
@@ -80,6 +81,14 @@ async function pauseWithout(site: SyncCluster, role: "primary" | "secondary"): P
   return pauseMs;
 }
 
+/** From the end of the last lease bound, when the leader declared the machine lost, to the start of the service's process. */
+async function startDelayMs(site: SyncCluster): Promise<number> {
+  const { events } = await site.cluster.client().call("GET /v1/events");
+  const lost = events.findLast(({ kind }) => kind === "lost");
+  if (!lost) throw new Error("no machine was declared lost");
+  return acknowledgements(site).at(-1)!.processMs - new Date(lost.at).getTime();
+}
+
 async function measureSize(site: SyncCluster, sizeGb: number, bed: Bed): Promise<void> {
   await site.cluster.expect("start", "--replace", writerUnit(site, `DataStandby=sync ${sizeGb}G`));
   await until(`the volume has ${sizeGb} GB`, async () => {
@@ -93,7 +102,12 @@ async function measureSize(site: SyncCluster, sizeGb: number, bed: Bed): Promise
   ] as const) {
     const title = `sync, ${sizeGb} GB: ${name}`;
     const pauses: number[] = [];
-    while (pauses.length < bed.runs) pauses.push(await pauseWithout(site, role));
+    const delays: number[] = [];
+    while (pauses.length < bed.runs) {
+      pauses.push(await pauseWithout(site, role));
+      if (role === "primary") delays.push(await startDelayMs(site));
+    }
+    if (delays.length > 0) bed.report(`sync, ${sizeGb} GB: start after the lease bound`, "ms", delays, 1_500);
     bed.say(`${title}: ${pauses.join(", ")} ms`);
     bed.report(title, "ms", pauses, aimMs);
   }

@@ -59,13 +59,12 @@ await_volume() {
 }
 
 # grow_volume_for BYTES asks the leader to grow the synchronous volume of the dataset, and fails if that does not happen.
+# Until the calling program ends, the volume does not grow further for these bytes.
 grow_volume_for() (
   volume=${BACKUP_DIRECTORY%/*} needed=$(($1 + $1 / 8))
-  wanted=/run/flotilla-sync/${volume##*/}.wanted
-  trap 'rm -f "$wanted"' EXIT
   for _ in $(seq 60); do
+    echo "$(($(stat -f -c '(%b - %a) * %S' "$volume") + needed)) $$" >"/run/flotilla-sync/${volume##*/}.wanted"
     [ $(($(stat -f -c '%a * %S' "$volume"))) -lt $needed ] || exit 0
-    echo $(($(stat -f -c '(%b - %f) * %S' "$volume") + needed)) >"$wanted"
     systemctl start --no-block flotilla-sync-event.service
     sleep 1
   done

@@ -59,9 +59,50 @@ import_path() {
   echo "imported $source into $dataset"
 }
 
+# The next three functions start no process, because a failover waits for them.
+has_entries() {
+  for entry in "$1"/* "$1"/.[!.]* "$1"/..?*; do [ ! -e "$entry" ] && [ ! -L "$entry" ] || return 0; done
+  return 1
+}
+
+has_link() { [ -n "$1" ] && { [ -L "$1" ] || has_link "${1%/*}"; }; }
+
+# needs_only_mounts PATH... Whether a synchronous volume has the newest data, and there is nothing to import, restore or set aside.
+needs_only_mounts() {
+  [ -n "${FLOTILLA_NEWEST:-}" ] && [ -n "${INVOCATION_ID:-}" ] && [ -z "${BACKUP_FORMER:-}" ] && [ -f "$dataset.flotilla-stay" ] || return
+  for file in "$RESTORE_REQUEST" "$RESTORE_REQUEST.problem" "$RESTORE_REQUEST.began" "$dataset/.importing"; do [ ! -e "$file" ] || return; done
+  is_filled=''
+  for path; do
+    [ -d "$dataset$path" ] && ! has_link "$dataset$path" && ! has_link "$path" && ! has_entries "$path" || return
+    for file in "$path.dataset" "$path".flotilla-* "$path".dataset.flotilla-*; do [ ! -e "$file" ] || return; done
+    ! has_entries "$dataset$path" || is_filled=yes
+  done
+  while read -r number; do
+    case $number in '' | *[!0-9]*) ;; *) [ -z "$is_filled" ] || [ "$number" -lt "$FLOTILLA_NEWEST" ] || return 0 ;; esac
+  done <"$dataset.flotilla-stay"
+  return 1
+}
+
+# Does all the work of the unit in that case. Its other steps, including those of restore-guard.sh, then end at once.
+mount_early() {
+  set --
+  rest=$BACKUP_MOUNTS:
+  while [ -n "$rest" ]; do set -- "$@" "${rest%%:*}"; rest=${rest#*:}; done
+  needs_only_mounts "$@" || return 0
+  for path; do [ ! -d "$path" ] || ! mountpoint -q "$path" || return 0; done
+  [ ! -e "$BACKUP_LOCK.clean" ] || rm "$BACKUP_LOCK.clean"
+  mkdir -p "${RESTORE_REQUEST%/*}" "$@"
+  for path; do mount --bind "$dataset$path" "$path"; done
+  echo "$INVOCATION_ID" >"$RESTORE_REQUEST.mounted"
+}
+
+is_mounted_early() { read -r invocation 2>/dev/null <"${RESTORE_REQUEST:-}.mounted" && [ "$invocation" = "${INVOCATION_ID:-}" ]; }
+
 # Takes in the directories with which the service last ran, if they are not yet part of the dataset.
 import_paths() {
   dataset=$BACKUP_DIRECTORY former='' outgrown=''
+  ! is_in_volume "$dataset" || mount_early
+  ! is_mounted_early || return 0
   case $dataset in
     /var/lib/flotilla-pool/*) mountpoint -q "${dataset%/*}" || fail restore-no-pool "this machine has no pool: run flotillactl bootstrap" ;;
   esac
@@ -113,6 +154,7 @@ mount_path() {
 }
 
 mount_paths() {
+  ! is_mounted_early || return 0
   dataset=$BACKUP_DIRECTORY
   [ -d "$dataset" ] || make_dataset "$dataset"
   chmod 700 "$dataset"

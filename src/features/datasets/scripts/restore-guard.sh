@@ -7,6 +7,8 @@
 #
 # Set by the caller: newest (the placement of the newest data), run (prefix of files in /run), code and message (of a failure).
 # shellcheck disable=SC2154
+# See mount_early in mount.sh.
+if read -r id 2>/dev/null <"$run.mounted" && [ "$id" = "${INVOCATION_ID:-}" ]; then exit 0; fi
 d=${BACKUP_DIRECTORY:-}
 marker=$(readlink -m "${d:-/}").flotilla-stay
 stay=$(grep -sxE "[0-9]+" "$marker" | sort -n | tail -n 1)

@@ -3,6 +3,7 @@
 # The file $RESTORE_REQUEST asks for a snapshot (line 1) and optionally a point in time (line 2), even if there are data.
 
 restore() {
+  ! is_mounted_early || return 0
   directory=$BACKUP_DIRECTORY staging=$BACKUP_DIRECTORY.restoring request=$RESTORE_REQUEST
   # Without .clean the next backup checks the repository, which may be a new one.
   rm -f "$request.problem" "$BACKUP_LOCK.clean"
@@ -23,9 +24,31 @@ restore() {
   exec 3>&1
   status=$({ { set +e; (set -e; replace_directory) 2>&1 4>&-; echo $? >&4; } | tee "$request.log" >&3; } 4>&1)
   rm -rf "$staging"
-  [ "$status" = 0 ] || report_problem
+  if [ "$status" != 0 ]; then report_problem
+  elif is_in_volume "$directory"; then vacate_volume || echo "warning: the former data stay in the volume" >&2
+  fi
   return "$status"
 }
+
+# A synchronous volume does not shrink. So former data that would make it grow go to the machine's own disk, if that has room.
+vacate_volume() (
+  [ $(($(stat -f -c '2 * %a / %b' "${directory%/*}"))) = 0 ] || exit 0
+  outside=$(first_path).dataset
+  expect_no_link "$outside" && mkdir -p "${outside%/*}/" || exit
+  trap 'rm -rf "$outside.partial"' EXIT
+  for former in "$directory".before-*; do
+    # The cluster keeps track of a directory that has a marker.
+    if [ ! -d "$former" ] || [ -e "$former.flotilla-stay" ]; then continue; fi
+    kept=$outside${former#"$directory"}
+    rm -rf "$outside.partial" && [ "$(du -sB1 "$former" | cut -f1)" -lt $(($(stat -f -c '(%a - %b / 10) * %S' "${outside%/*}/"))) ] &&
+      mkdir -m 700 "$outside.partial" && cp -aT "$former" "$outside.partial" && sync -f "$outside.partial" &&
+      mv -T "$outside.partial" "$kept" && sync -f "$kept" && mv -T "$former" "$staging" && rm -rf "$staging" || exit
+    echo "the former data were moved to $kept"
+    # The mirror of the last backup shares their blocks. A backup that is running needs it, and the next one replaces it.
+    flock -n -E 0 "$BACKUP_LOCK" rm -rf "$directory.flotilla-snapshot"
+  done
+  sync -f "${directory%/*}"
+)
 
 # A new machine may have files in the directory, such as the empty database of a package. They would become the latest snapshot of
 # a lost cluster's repository. They may also be data that an administrator has rescued, so only a person can choose.

@@ -8,7 +8,7 @@ import { describeError } from "../../../util/error.ts";
 import { linkTo } from "../../datasets/controller/hooks.ts";
 import type { FullReport, StoredCopy, Survey } from "../decisions/observations.ts";
 import { deletableCopies, type Order, orderFor } from "../decisions/transitions.ts";
-import { encodeOrder, engineFile, listeners, parseReport, parseSurvey } from "../scripts.ts";
+import { encodeOrder, engineFile, listeners, parseReport, parseSurvey, watcherFile } from "../scripts.ts";
 import type { SyncVolume } from "../state.ts";
 
 const SURVEY_MS = 30_000;
@@ -136,7 +136,7 @@ async function run(
   input?: string,
 ): Promise<string> {
   // If /run is full, the script of an earlier connection still works. Without one, the call fails.
-  session.installed ??= session.link.writeFiles([engineFile()]).catch((error) => {
+  session.installed ??= session.link.writeFiles([engineFile(), watcherFile()]).catch((error) => {
     session.installed = undefined;
     leader.log("info", describeError(error), { machine: session.link.inventory.machineId });
   });

@@ -8,8 +8,9 @@ import { homeOf, type SyncVolume } from "../state.ts";
 import { declaredBytes, declaredVolume, roomOf } from "./hooks.ts";
 import { describeMissing, findCopy, type Observations, type Survey } from "./observations.ts";
 import { VOLUMES_MAX } from "./ports.ts";
+import { roundSize } from "./size.ts";
 import { newCopy } from "./transitions.ts";
-import { chooseMachine, roundSize, statusOf } from "./volume.ts";
+import { chooseMachine, statusOf } from "./volume.ts";
 
 export function mustEstablish(view: View, name: string, unit: string): boolean {
   const volume = view.state.syncVolumes.get(name);

@@ -8,8 +8,10 @@ export interface FullReport extends Report {
   /** 0 if the file system was not measured. */
   readonly usedBytes: number;
   readonly availableBytes: number;
-  /** What will be in use after an import or a restore that waits for room. */
+  /** What will be in use after the import or restore that is under way. */
   readonly wantedBytes: number;
+  /** What a bulk load is expected to add soon. */
+  readonly incomingBytes: number;
   readonly unsyncedBytes: number;
   readonly problem: string | undefined;
 }

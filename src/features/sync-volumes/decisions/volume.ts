@@ -8,12 +8,12 @@ import { rank } from "../../../core/schedule/schedule.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isWanted, movingTo } from "../../../core/schedule/wanted.ts";
 import { homeOf, type SyncVolume } from "../state.ts";
-import { canHold, declaredBytes, declaredVolume, roomOf, usesInGroup } from "./hooks.ts";
+import { canHold, declaredBytes, declaredVolume, usesInGroup } from "./hooks.ts";
 import { findCopy, type Observations } from "./observations.ts";
 import { isRebooting } from "./reboots.ts";
+import { changeSize } from "./size.ts";
 import { recordDiskError } from "./survivor.ts";
 import {
-  currentReport,
   deletableCopies,
   type Facts,
   nextTransition,
@@ -40,7 +40,11 @@ export function decideVolume(
   const needed = neededSecondary(now.view, volume, facts, seen);
   if (needed !== undefined) return replaceSecondary(volume, facts, needed);
   const isEncrypted = needsEncryption(volume, seen);
-  return isEncrypted === volume.isEncrypted ? changeSize(now.view, name, volume, seen) : { isEncrypted };
+  if (isEncrypted !== volume.isEncrypted) return { isEncrypted };
+  return changeSize(name, volume, declaredBytes(now.view, volume.unit), seen, (bytes) => {
+    const machine = largerSecondary(now.view, volume, bytes, seen);
+    return machine === undefined ? undefined : replaceSecondary(volume, facts, machine);
+  });
 }
 
 /** A move may still be reverted, and a machine in maintenance is expected back. */
@@ -156,38 +160,16 @@ function changeContents(
   return active === "active" && started === placement?.generation ? { contents: goal } : undefined;
 }
 
-const GROW_AT = 0.7;
-const WARN_AT = 0.8;
-const STEP_BYTES = 64 * 2 ** 20;
-
-export const roundSize = (bytes: number): number => Math.ceil(bytes / STEP_BYTES) * STEP_BYTES;
-
-/** A service that writes without end must fill its own volume, and not the disks of two machines. */
-const spareBytes = ({ bytes }: SyncVolume): number => Math.min(bytes / 2, 10 * 2 ** 30);
-
-function changeSize(
+/** A machine that can take over the second copy, so that the volume can grow to this size. */
+export function largerSecondary(
   view: View,
-  name: string,
-  volume: SyncVolume,
+  { unit, primary, secondary }: SyncVolume,
+  bytes: number,
   seen: Observations,
-): Transition | undefined {
-  const { unit, bytes, primary, secondary, phase } = volume;
-  const own = currentReport(volume, primary, seen);
-  if (!own?.usedBytes) return undefined;
-  // A survey may be older than the last growth.
-  const [here, there] = [primary, secondary].map((copy) => {
-    const survey = copy && seen.surveyOf(copy.machine);
-    return copy && survey ? roomOf(survey) + (findCopy(seen, name, copy)?.bytes ?? 0) - bytes : undefined;
-  });
-  const canGrow = here !== undefined && own.bytes >= bytes && (there !== undefined || phase === "alone");
-  const room = canGrow ? Math.min(here, there ?? here) : 0;
-  const filled = own.bytes - own.availableBytes;
-  const awaited = own.wantedBytes > own.usedBytes ? (filled + own.wantedBytes - own.usedBytes) / GROW_AT : 0;
-  const requested = Math.min(roundSize(Math.max(declaredBytes(view, unit), awaited)) - bytes, room);
-  const automatic = filled > GROW_AT * bytes ? Math.min(bytes / 2, room - spareBytes(volume)) : 0;
-  const steps = Math.floor(Math.max(requested, automatic) / STEP_BYTES);
-  if (steps > 0) return { bytes: bytes + steps * STEP_BYTES };
-  const isFull = filled > (volume.isFull ? GROW_AT : WARN_AT) * own.bytes;
-  const isGrowing = !canGrow && own.problem === undefined;
-  return isFull === volume.isFull || isGrowing ? undefined : { isFull };
+): string | undefined {
+  // A group could not fail over if one of its volumes went elsewhere.
+  if (keepsCopies(view, unit) || usesInGroup(view, unit).length > 1) return undefined;
+  const id = chooseMachine(view, unit, bytes, seen, [primary.machine, secondary?.machine]);
+  const machine = view.state.machines.get(id ?? "");
+  return machine && accepts(view, unit, machine) ? id : undefined;
 }

@@ -33,6 +33,7 @@ context=order number=
 #   alone       the permission to write alone       link        the connection's endpoints and parameters
 #   abandoned   see abandon                         retry       when a failed disk may be attached again
 #   task        PID and name of the detached task   outcome     the problems of the last task
+#   incoming    BYTES UNTIL, from watch.sh          full        the leader cannot enlarge the volume
 select_volume() { name=$1 state=$run/volumes/$1 device=$run/volumes/$1/device mount_point=$mounts/$1; }
 
 die() {
@@ -155,7 +156,7 @@ measure() { # $size, $used and $available of the mounted file system
 }
 
 report() {
-  local mounted=no wanted
+  local mounted=no wanted pid incoming until
   is_idle
   observe
   # Unfinished work never counts as the state that was ordered.
@@ -173,7 +174,11 @@ report() {
   ! is_mirrored || unsynced_kib=0
   capacity=0
   [ -z "$copy" ] || read_capacity "drbd$minor"
-  load "$run/$name.wanted" wanted
+  load "$run/$name.wanted" wanted pid
+  [ -e "/proc/$pid" ] || { wanted= && rm -f "$run/$name.wanted"; }
+  load "$state/incoming" incoming until
+  clock
+  ((now > until)) || echo "incoming $incoming"
   [ ! -s "$state/outcome" ] || echo "$(<"$state/outcome")"
   print_disk disk "$disk"
   print_disk peer_disk "$peer_disk"
@@ -591,11 +596,25 @@ mount_volume() {
 has_spare_capacity() { read_capacity "drbd$minor" && ((capacity >= size + mib)); }
 
 grow_volume() {
-  local option=--assume-clean
-  is_connected || option=--assume-peer-has-space
-  has_spare_capacity || attempt "enlarge the volume" drbdsetup resize "$minor" $option || return
+  local option tries
   # The device grows only once the peer has enlarged its file, too.
-  await 50 has_spare_capacity && attempt "enlarge $mount_point" xfs_growfs -d "$mount_point"
+  for ((tries = 0; tries < 6; tries++)); do
+    if is_connected; then option=--assume-clean; else option=--assume-peer-has-space; fi
+    has_spare_capacity || attempt "enlarge the volume" drbdsetup resize "$minor" $option || return
+    await 50 has_spare_capacity || continue
+    attempt "enlarge $mount_point" xfs_growfs -d "$mount_point"
+    return
+  done
+  return 1
+}
+
+# The watcher must get the processor while the volume's writers compete for it.
+ensure_watcher() {
+  local watcher=flotilla-sync-watch-$number.service program=$units/flotilla-sync-watch.sh
+  if [ "${order[full]:-}" = yes ]; then : >"$state/full"; elif [ -e "$state/full" ]; then rm "$state/full"; fi
+  [ -e "$program" ] && [ ! -e "/run/systemd/transient/$watcher" ] || return 0
+  attempt "start $watcher" systemd-run --quiet --no-block --collect --unit="$watcher" --description="Growth of the volume $name" \
+    --slice=-.slice -p CPUWeight=1000 -p Nice=-10 /bin/bash "$program" "$name" "$minor"
 }
 
 find_mounts() { # $targets, the last mounted first
@@ -749,7 +768,8 @@ converge_primary() {
   elif ! is_mounted; then may_mount && promote && start_task mount_volume
   elif measure && ((size >= order[bytes])); then : >"$state/outcome"
   elif [ -n "$size" ] && [ "$disk" = UpToDate ] && read_capacity "$loop" && ((capacity >= size + mib)); then
-    # DRBD cannot be resized during a resynchronization.
+    # DRBD cannot be resized during a resynchronization, which continues from its bitmap afterwards.
+    if [ "$connection" = SyncSource ] && may_write_alone && ! has_spare_capacity && [ ! -s "$state/outcome" ]; then disconnect; fi
     if has_spare_capacity || is_mirrored || ! is_connected; then start_task grow_volume && size=; fi
   fi
 }
@@ -785,6 +805,7 @@ converge() {
   "converge_${order[role]}"
   observe
   if [ "$connection" = StandAlone ] && may_connect; then connect; fi
+  if wants_mount && is_mounted && ! is_broken; then ensure_watcher; fi
 }
 
 apply() {

@@ -153,6 +153,13 @@ const lifecycle = scripted([ledger], async (tools) => {
 
   const apply = (text: string, name = MIRRORED) =>
     operators.submit({ name, text }, "launched", clock.now() + 60_000);
+  const generation = () => leader().view.state.placements.get(MIRRORED)?.generation;
+  const started = generation();
+  for (const size of ["2G", "900T"]) await apply(ledger.text.replace("512M", size));
+  if (!leader().view.state.units.get(MIRRORED)?.text.includes("sync 2G"))
+    judge.object("an impossible size is accepted, or a possible one refused");
+  if (generation() !== started) judge.object("a new size restarts the service");
+
   await operators.desire(MIRRORED, "loaded", clock.now() + 60_000);
   await apply(`${ledger.text}[X-Fleet]\nMachineID=${third.id}\n`);
   await expect("stuck: the volume does not follow a constraint", () => tools.hostOf(ledger) === third);
