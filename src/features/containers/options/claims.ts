@@ -58,7 +58,7 @@ function networkClaims(network: Settings, unit: string): Claim[] {
   ].map((claim) => ({ ...claim, object }));
 }
 
-function subnetClaims(value: string): Claim[] {
+export function subnetClaims(value: string): Claim[] {
   const subnet = parseAddress(value);
   if (!subnet) return [];
   const isV6 = subnet.ip.includes(":");

@@ -11,6 +11,10 @@ const SCRIPT = "flotilla-pruned.sh";
 const VERSION = 1;
 /** Specifiers and variables would have other values in the container's unit. */
 const creation = /^ExecStart=(\S+ (?:network|volume) create --ignore (?:[^%$\n]|%%|\$\$)+)$/m;
+/** The value of such a label is a secret of the network's unit. A network without it is better than none. */
+const hiddenLabel = / --label[ =](?:"(?:[^"\\\n]|\\.)*|\S*)=\$\{COMPOSE_VALUE_\d+\}"?/g;
+
+const creationIn = (text: string): string | undefined => creation.exec(text.replace(hiddenLabel, ""))?.[1];
 
 /**
  * `podman system prune` deletes the networks and volumes of stopped containers, whose units stay active. This drop-in creates them
@@ -21,10 +25,10 @@ export function withPruneRecovery({ state, catalog }: View, record: UnitRecord):
   const creators = [...catalog.requirements(record.name)]
     .sort()
     .flatMap((name) => state.units.get(name) ?? [])
-    .filter(({ text }) => creation.test(text));
+    .filter(({ text }) => creationIn(text) !== undefined);
   if (creators.length === 0) return record;
   const steps = creators.map(
-    ({ text }) => `ExecStartPre=-/bin/sh ${filesDirectory}/%n/${SCRIPT} ${creation.exec(text)?.[1]}\n`,
+    ({ text }) => `ExecStartPre=-/bin/sh ${filesDirectory}/%n/${SCRIPT} ${creationIn(text)}\n`,
   );
   const script = shellScript("features/containers/scripts/pruned.sh");
   return {

@@ -1,7 +1,8 @@
 import { isTranslated, parseAddress, parseAddressHook } from "../../../addresses/options.ts";
+import { generationOf } from "./generation.ts";
 import type { Project } from "./load.ts";
 import { literal, quote } from "./quoting.ts";
-import { definedSettings, networkNameOf } from "./shared-networks.ts";
+import { definedSettings, NOT_ISOLATED, networkNameOf } from "./shared-networks.ts";
 import { type OutputFile, UnitWriter } from "./unit.ts";
 import { type Form, forms, type Value } from "./values.ts";
 
@@ -69,7 +70,7 @@ export function writeNetworks(
     const options = [
       ...option("alias", isEarlier ? own : all),
       ...option("ip", settings.get("ipv4_address").texts(address)),
-      ...option("ip6", settings.get("ipv6_address").texts(address)),
+      ...option("ip6", omitsIpv6(whole, key) ? [] : settings.get("ipv6_address").texts(address)),
       ...option("mac", settings.get("mac_address").texts(address)),
     ].join(",");
     // The variable is empty or begins with a comma, so another option has to come before it.
@@ -84,6 +85,11 @@ export function writeNetworks(
   if (isEarlier) for (const alias of aliases) unit.option("NetworkAlias", "network-alias", alias);
   return joined.map(([key]) => key);
 }
+
+/** Podman enables IPv6 for any such subnet, whereas Docker ignores the subnet. */
+const omitsIpv6 = (project: Project, key: string): boolean =>
+  project.root.get("networks").get(key).get("enable_ipv6").boolean() === false &&
+  generationOf(project, `${project.name}-${key}-network`) >= 3;
 
 /** With `isGrouping`, the project runs on one machine with the other users of the network. */
 export function convertNetwork(whole: Project, key: string, isGrouping: boolean): OutputFile[] {
@@ -107,15 +113,21 @@ export function convertNetwork(whole: Project, key: string, isGrouping: boolean)
   if (network.get("enable_ipv6").boolean()) unit.add("Network", "IPv6", "true");
   if (network.get("driver").text() === "macvlan") writeMacvlan(unit, network);
   else writeDriverOptions(unit, network.get("driver_opts"));
+  if (unit.generation >= 3 && !isMacvlan(whole, key)) unit.add("Network", "Options", NOT_ISOLATED);
   const ipam = network.get("ipam").check("network.ipam");
   ipam.get("driver").oneOf("default");
   for (const config of ipam.get("config").items()) {
-    unit.add("Network", "Subnet", config.check("network.ipam.config").get("subnet").required(address));
+    const subnet = config.check("network.ipam.config").get("subnet").required(address);
+    if (subnet?.includes(":") && omitsIpv6(whole, key)) continue;
+    unit.add("Network", "Subnet", subnet);
     unit.add("Network", "Gateway", config.get("gateway").text(address));
     unit.add("Network", "IPRange", config.get("ip_range").text(address));
   }
-  for (const [label, value] of network.get("labels").entries())
-    unit.add("Network", "Label", quote(literal(`${label}=${value.text() ?? ""}`)));
+  for (const [label, value] of network.get("labels").entries()) {
+    const scalar = value.scalar();
+    const text = scalar && unit.generation >= 3 ? unit.protect(scalar) : literal(scalar?.text ?? "");
+    unit.add("Network", "Label", quote(`${literal(label)}=${text}`));
+  }
   // Quadlet keeps a network that exists, so changed settings would never take effect.
   if (!isExternal && !network.get("name").isSet)
     unit.add("Service", "ExecStopPost", `-podman network rm ${name}`);

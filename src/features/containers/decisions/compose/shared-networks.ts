@@ -1,5 +1,8 @@
 // No network spans machines, so the projects that use one by name form one group.
 
+import { type Claim, commonPort, overlap, portClaim } from "../../../../core/unit/claim.ts";
+import { contextOf } from "../../../../core/unit/parse-context.ts";
+import { readClaims, subnetClaims } from "../../options/claims.ts";
 import { valuesOf } from "./deployed-storage.ts";
 import { generationOf } from "./generation.ts";
 import type { Project } from "./load.ts";
@@ -54,6 +57,9 @@ export const isAnyShared = (project: Project, keys: readonly string[]): boolean 
     .map((key) => networkNameOf(project, key))
     .some((name) => peersOf(project).some(({ network }) => network === name));
 
+/** Podman 6 isolates networks by default, and a project then cannot reach the published ports of its neighbours. */
+export const NOT_ISOLATED = "isolate=false";
+
 const settingKeys = ["Driver", "Internal", "IPv6", "Options", "PodmanArgs", "Subnet", "Gateway", "IPRange"];
 
 /** The settings of the project that defines an external network, because either unit may be the first to create it. */
@@ -61,15 +67,33 @@ export function definedSettings(project: Project, name: string): (readonly [key:
   const owner = peersOf(project).find(
     ({ network, text }) => network === name && valuesOf(text, "X-ComposeExternal").length === 0,
   );
-  return settingKeys.flatMap((key) => valuesOf(owner?.text ?? "", key).map((value) => [key, value] as const));
+  return (
+    settingKeys
+      .flatMap((key) => valuesOf(owner?.text ?? "", key).map((value) => [key, value] as const))
+      // That depends on the generation of each unit.
+      .filter(([, value]) => value !== NOT_ISOLATED)
+  );
 }
 
-/** `80` or `53/udp` for each port that a unit reserves on all addresses. */
-const portsIn = (text: string): string[] =>
-  valuesOf(text, "PublishPort").flatMap((value) => {
-    const [, port, suffix = ""] = /^(?:0\.0\.0\.0:|127\.0\.0\.1:)?(\d+):\d+(\/udp)?$/.exec(value) ?? [];
-    return port ? port + suffix : [];
-  });
+/** The claims in the joined texts of Quadlet files or of their services. */
+const claimsIn = (texts: string): Claim[] =>
+  [...texts.matchAll(/^\[(?:X-)?((?:Container|Network)\]\n(?:(?!\[).*\n)*)/gm)].flatMap(([, section]) =>
+    readClaims(contextOf({ name: "project.service", text: `[X-${section}`, attachments: [] })),
+  );
+
+const subnetsOf = (project: Project): Claim[] =>
+  project.root
+    .get("networks")
+    .entries()
+    .filter(([, network]) => network.get("driver").text() !== "macvlan")
+    .flatMap(([key, network]) =>
+      network
+        .get("ipam")
+        .get("config")
+        .items()
+        .flatMap((config) => subnetClaims(config.get("subnet").text() ?? ""))
+        .map((claim) => ({ ...claim, object: networkNameOf(project, key) })),
+    );
 
 /** What the user must do before the project can run on the machine of a peer. `text` has the units of its group. */
 function obstacleTo(
@@ -84,8 +108,12 @@ function obstacleTo(
       members?.get(unit)?.project === peer.project && !unit.includes("@") ? one : [],
     )
     .join("\n");
-  const port = portsIn(text).find((one) => portsIn(theirs).includes(one));
-  if (port) return `both publish port ${port}; change one`;
+  const held = claimsIn(theirs);
+  for (const claim of [...claimsIn(text), ...subnetsOf(project)]) {
+    const rival = held.find((other) => overlap(claim, other));
+    const port = rival && commonPort(claim, rival);
+    if (rival) return `both ${port ? `publish ${portClaim(port).title}` : `use ${claim.title}`}; change one`;
+  }
   const machine = members?.get(peer.unit)?.machine;
   if (home && machine && home !== machine.id)
     return `they are on different machines; run flotillactl move ${project.name} ${machine.name ?? machine.id}, and apply again`;

@@ -35,6 +35,7 @@ export class UnitWriter {
   /** See `generationOf`. */
   readonly generation: number;
   readonly #project: string;
+  readonly #valuesFile: string;
   readonly #lines = new Map<Section, Set<string>>();
   readonly #files: OutputFile[] = [];
   readonly #hidden: string[] = [];
@@ -44,6 +45,8 @@ export class UnitWriter {
     this.#project = project.name;
     this.generation = generationOf(project, stem + suffix);
     this.stem = stem;
+    // A network may have the name of a service.
+    this.#valuesFile = suffix === "-network" ? "network-values" : "values";
   }
 
   /** Adds a line as it is, unless the value is undefined or the line exists. */
@@ -101,7 +104,7 @@ export class UnitWriter {
   finish(name: string): OutputFile[] {
     if (this.#hidden.length > 0) {
       const text = this.#hidden.map((value, index) => environmentLine(`COMPOSE_VALUE_${index + 1}`, value));
-      this.add("Service", "EnvironmentFile", this.attach("values", text.join("")));
+      this.add("Service", "EnvironmentFile", this.attach(this.#valuesFile, text.join("")));
     }
     const parts = sections.flatMap((section) => {
       const lines = this.#lines.get(section);

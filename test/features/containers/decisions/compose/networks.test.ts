@@ -95,4 +95,52 @@ test("port 53 on all addresses draws a warning", () => {
   assert.equal(["53:53/udp", "192.0.2.9:53:53/udp", "5353:53"].map(warns), [true, false, false]);
 });
 
+test("projects with the same container name or loopback port are not grouped", () => {
+  for (const [line, remedy] of [
+    ["container_name: web", "both use the container name web"],
+    ['ports: ["[::1]:90-99:90-99"]', "both publish port 90"],
+  ]) {
+    const { apply } = createCluster();
+    apply("live", "m1", joining("proxy", line));
+    const { values, reports } = apply("staging", "m2", joining("proxy", line));
+    assert.equal(values("staging-shared.network", "X-ComposeNetwork"), []);
+    assert.match(reports.join(), remedy);
+  }
+});
+
+const mail = {
+  "compose.yaml": `${web('networks: { web: { ipv6_address: "fd00:29::5" } }', "labels: [own=$OWN]")}networks:
+  web:
+    enable_ipv6: false
+    labels: [token=$TOKEN]
+    ipam: { config: [{ subnet: 172.29.0.0/24 }, { subnet: "fd00:29::/64", gateway: "fd00:29::1" }] }`,
+};
+const variables = { TOKEN: "hunter2", OWN: "other" };
+
+test("enable_ipv6: false omits IPv6 subnets and addresses", () => {
+  const { values, text } = convert(mail, variables);
+  assert.equal(values("shop-web.network", "Subnet"), ["172.29.0.0/24"]);
+  assert.not.match(text("shop-web.network") + text("shop-web.container"), "fd00");
+});
+
+test("a variable in a network's label is a secret, apart from those of a service of the same name", () => {
+  const { values, text } = convert(mail, variables);
+  assert.not.match(text("shop-web.network"), "hunter2");
+  assert.match(text(values("shop-web.network", "Secret")[0]), "hunter2");
+  assert.match(text("shop-web.values"), "other");
+});
+
+test("a network is not isolated, whatever Podman's default is", () => {
+  assert.equal(convert(mail, variables).values("shop-web.network", "Options"), ["isolate=false"]);
+});
+
+test("a network that 0.7.0 deployed keeps its settings", () => {
+  const deployed = new Map([["shop-web-network.service", "[Unit]\nX-ComposeProject=shop\n"]]);
+  const { values } = convert(mail, variables, {}, { deployed });
+  assert.equal(
+    ["Options", "Subnet", "Label"].flatMap((key) => values("shop-web.network", key)),
+    ["172.29.0.0/24", "fd00:29::/64", "token=hunter2"],
+  );
+});
+
 test.run();
