@@ -5,7 +5,8 @@ import { engines } from "./engines.ts";
 import { COPY_INTERVAL_S, dataDirectory, MAX_LOSS_S } from "./setup.ts";
 import type { Site } from "./site.ts";
 
-const IMAGE = "localhost/soak-redis";
+export const IMAGE = "localhost/soak-redis";
+export const REDIS_COMMAND = "redis-server --protected-mode no --appendonly yes --appendfsync always";
 
 export async function importImage({ rig, operator }: Site) {
   await packRedis(rig.machines[0]!, `${rig.storage.mountPoint}/redis.tar`);
@@ -13,7 +14,6 @@ export async function importImage({ rig, operator }: Site) {
 }
 
 export function writeProject({ rig, setup, operator }: Site, version: number) {
-  const options = `--protected-mode no --appendonly yes --appendfsync always ${engines.redis.versionArgument}${version}`;
   operator.write(
     "units/compose.yaml",
     "name: db",
@@ -21,7 +21,7 @@ export function writeProject({ rig, setup, operator }: Site, version: number) {
     "services:",
     "  redis:",
     `    image: ${IMAGE}`,
-    `    command: redis-server ${options}`,
+    `    command: ${REDIS_COMMAND} ${engines.redis.versionArgument}${version}`,
     "    restart: always",
     "    ports: [6379:6379]",
     // The watch for two writers knows a server by its working directory and its machine's ID.

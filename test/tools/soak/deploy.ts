@@ -1,4 +1,5 @@
 // The first deployment, by the recipes of the manual.
+
 import { mkdirSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
@@ -8,6 +9,7 @@ import { waitUntil } from "../rig/process.ts";
 import { urlOf } from "./clients.ts";
 import { importImage } from "./compose.ts";
 import { databaseFile, render, renderDatabase, setReplicas, sets, WEB_FILE } from "./directory.ts";
+import { deployNeighbours } from "./neighbours.ts";
 import {
   COPY_INTERVAL_S,
   DB,
@@ -149,6 +151,7 @@ export async function deploy(site: Site) {
     await operator.expect("backup", "init", DB);
   }
   await operator.expect("apply", "units", `--timeout=${2 * site.patienceS}`);
+  if (setup.hasNeighbours) await deployNeighbours(site);
   if (!setup.hasShop) return;
   operator.local("cp", "-r", fileURLToPath(new URL("shop", import.meta.url)), ".");
   operator.local("cp", "units/web/server.mjs", "units/web/token", "shop");

@@ -6,6 +6,7 @@ import { sqlOn } from "../../e2e/fixtures/replica-set.ts";
 import type { Machine } from "../rig/rig.ts";
 import { askProxy, askReplica, lastTickMs, proxyHosts } from "./clients.ts";
 import { judgeDiagnosis } from "./diagnosis-reports.ts";
+import { judgeNeighbours } from "./neighbours.ts";
 import { persisting } from "./persisting.ts";
 import { judgeBlockedCommits, judgeReports } from "./replica-reports.ts";
 import { type Ack, type Consent, judgeLoss, LAG_S } from "./rules.ts";
@@ -126,7 +127,9 @@ export async function judge(site: Site, expectation: Expectation = {}) {
   const { consent = { kind: "none" }, absent, mayWait, wasPromised } = expectation;
   const began = Date.now();
   let missing: Ack[] = [];
-  const [databaseOutage, otherOutage] = await Promise.all([
+  // A neighbour may wait for an absent or unfit machine, because its rival occupies another.
+  const neighbours = site.defect ? [] : site.neighbours.filter(({ home }) => !absent || home !== absent);
+  const [databaseOutage, webOutage, neighbourOutage] = await Promise.all([
     persisting(mayWait && !wasPromised ? patienceS / 2 : patienceS, async () => {
       if (!database.hasWrittenSince(began)) return `${DB} accepts no writes`;
       try {
@@ -141,8 +144,10 @@ export async function judge(site: Site, expectation: Expectation = {}) {
       const problems = applicationsOf(site.setup).map((each) => applicationProblem(site, each, absent));
       return (await Promise.all(problems)).find(Boolean);
     }),
+    judgeNeighbours(site, neighbours),
     isReplicated(site.setup) && judgeBlockedCommits(site, began),
   ]);
+  const otherOutage = webOutage ?? neighbourOutage;
   if (!databaseOutage) await judgeWrites(site, missing, consent);
   else if (wasPromised) report("false_reports", `ready predicted a failover, but ${databaseOutage}`);
   for (const [overlap, count] of Object.entries(database.overlaps()))

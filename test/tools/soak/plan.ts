@@ -15,6 +15,7 @@ import { interruptions } from "./steps/interruptions.ts";
 import { logins } from "./steps/logins.ts";
 import { maintenance } from "./steps/maintenance.ts";
 import { mistakes } from "./steps/mistakes.ts";
+import { neighbours } from "./steps/neighbours.ts";
 import { powerCuts } from "./steps/power.ts";
 import { rebuild } from "./steps/rebuild.ts";
 import { recovery } from "./steps/recovery.ts";
@@ -42,6 +43,7 @@ const operation = [
   ...replication,
   ...datasets,
   ...containers,
+  ...neighbours,
   ...logins,
   ...powerCuts,
   ...slowness,

@@ -39,6 +39,8 @@ export interface Setup {
   readonly hasShop?: boolean;
   /** The database is a container of a Compose project. */
   readonly isCompose?: boolean;
+  /** Two more projects, which cannot share a machine with each other. */
+  readonly hasNeighbours?: boolean;
 }
 
 const sqlite = (name: string, storage: Storage, traits: Partial<Setup> = {}): Setup => ({
@@ -87,8 +89,8 @@ const twoSites: Setup = {
   hasShop: true,
 };
 
-const compose: Setup = {
-  name: "compose",
+const oneProject: Setup = {
+  name: "compose-restic",
   engine: "redis",
   storage: "restic",
   data: "copied",
@@ -97,7 +99,15 @@ const compose: Setup = {
   isCompose: true,
 };
 
-export const setups = [...templateSetups, ...sqliteSetups, twoSites, compose];
+const threeProjects: Setup = {
+  ...oneProject,
+  name: "compose",
+  storage: "btrfs",
+  hasPool: true,
+  hasNeighbours: true,
+};
+
+export const setups = [...templateSetups, ...sqliteSetups, twoSites, oneProject, threeProjects];
 
 export type Application = "web" | "shop";
 export const applicationsOf = ({ hasShop }: Setup): Application[] => (hasShop ? ["web", "shop"] : ["web"]);
@@ -123,6 +133,8 @@ export const dataDirectory = (setup: Setup) =>
 
 /** The line of cluster.toml that creates the pool. */
 export const POOL_SETTING = 'pool = { size = "2G" }';
+/** A project fills this one in a few seconds. */
+export const SMALL_POOL_SETTING = 'pool = { size = "1G" }';
 
 export const DB = "db.service";
 export const isReplicated = ({ data }: Setup) => data === "replicated";

@@ -9,9 +9,10 @@ import { umlPackage, umlPackages } from "../rig/uml.ts";
 import { type Alerts, receiveAlerts } from "./alerts.ts";
 import { startWriting } from "./clients.ts";
 import { engines } from "./engines.ts";
+import type { Neighbour } from "./neighbours.ts";
 import { createOperator, type Operator } from "./operator.ts";
 import type { Rule } from "./rules.ts";
-import { POOL_SETTING, type Setup, type Storage } from "./setup.ts";
+import { POOL_SETTING, type Setup, SMALL_POOL_SETTING, type Storage } from "./setup.ts";
 import type { Traffic } from "./traffic.ts";
 
 /** The machines of a walk, and the operator's knowledge of them. */
@@ -32,6 +33,7 @@ export interface Site {
   readonly report: (rule: Rule, message: string, count?: number) => void;
   /** With `hasShop`, once the sites are deployed. */
   traffic?: Traffic;
+  readonly neighbours: Neighbour[];
   replicas: number;
   /** Whether the data are in the pool by now. */
   isPooled: boolean;
@@ -147,6 +149,7 @@ export async function openSite(setup: Setup, options: SiteOptions): Promise<Site
     database: startWriting(rig, hosts, setup),
     patienceS: (setup.storage in hardware ? SLOW_PATIENCE_S : PATIENCE_S) + (ttlS ?? 0),
     report,
+    neighbours: [],
     replicas: 3,
     isPooled: setup.hasPool === true,
     checkedSnapshots: 0,
@@ -164,9 +167,13 @@ export async function closeSite({ rig, database, traffic, alerts }: Site) {
   await rig.down();
 }
 
-const clusterFile = ({ machines, keyFile }: Rig, { hasPool }: Setup, ttlS: number | undefined) => [
+const clusterFile = (
+  { machines, keyFile }: Rig,
+  { hasPool, hasNeighbours }: Setup,
+  ttlS: number | undefined,
+) => [
   'name = "soak"',
-  ...(hasPool ? [POOL_SETTING] : []),
+  ...(hasPool ? [hasNeighbours ? SMALL_POOL_SETTING : POOL_SETTING] : []),
   `ssh.identity = "${keyFile}"`,
   ...(ttlS === undefined ? [] : [`lease.ttl_ms = ${ttlS * 1000}`]),
   ...machines.flatMap(({ name, address, kernel }) => [

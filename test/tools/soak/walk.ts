@@ -67,6 +67,7 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
       tally.steps++;
       note(`# step ${++number}: ${step.name} (host load ${loadavg()[0]!.toFixed(1)})`);
       const [failures, hadDefect] = [site.operator.failures(), site.defect !== undefined];
+      for (const neighbour of site.neighbours) neighbour.mayLose = hadDefect || !isPlanned(step.name);
       await next?.step.prepare?.(next.turn);
       await step.run(turn);
       await judge(site, step.expectation?.(setup));
@@ -98,9 +99,14 @@ async function judgeAlerts({ alerts, patienceS, report }: Site, isLastChance: bo
   for (const problem of alerts.falseAlerts()) report("false_reports", problem);
 }
 
-async function diagnose({ operator, setup }: Site, print: Log["print"]) {
+async function diagnose({ operator, setup, neighbours }: Site, print: Log["print"]) {
   const details = isReplicated(setup) ? ["journal", "db@*", "--lines=8"] : ["why", DB];
-  for (const args of [["list-units"], details, ["events", "--since=2m"]]) {
+  for (const args of [
+    ["list-units"],
+    details,
+    ...neighbours.map(({ name }) => ["why", name]),
+    ["events", "--since=2m"],
+  ]) {
     const { stdout, stderr } = await operator.ask(...args);
     const lines = `${stdout}${stderr}`.trimEnd().split("\n").slice(-25);
     print([`$ flotillactl ${args.join(" ")}`, ...lines].map((line) => `  | ${line}`).join("\n"));
