@@ -10,7 +10,8 @@ const inFolder = (folder: string, names: string): string[] =>
 /** These need no machines, but are too slow for `npm test`. `just ci` runs them. */
 export const slowFiles = inFolder(
   "test",
-  "cli/transcript daemon/alone install page/browser tools/demo/demo tools/help",
+  `cli/transcript core/leader/requests/large-submissions daemon/alone install page/browser template/parameters-stay-text
+  tools/demo/demo tools/help`,
 );
 
 /** The beginnings of the paths of the client's tests, which also run on macOS. */
@@ -56,10 +57,7 @@ export const solitaryFiles = inFolder(
 export const uncompiledFiles = inFolder("test", "cli/hangup released/format");
 
 /** These compute for long. `npm test` starts them first, so that no core is idle at the end. */
-export const longFiles = inFolder(
-  "test",
-  "tools/sim/cluster template/parameters-stay-text tools/fuzz/fuzz core/raft/simulation",
-);
+export const longFiles = inFolder("test", "tools/sim/cluster tools/fuzz/fuzz core/raft/simulation");
 
 /** These mostly wait while the client watches a started unit. `npm test` runs them in turn, beside the others. */
 export const waitingFiles = inFolder(

@@ -135,14 +135,16 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
         onMachines("test/tools/demo/demo.ts"),
       ),
       ...fileStages(
-        [...slowFiles, ...ciRigFiles],
+        ciRigFiles,
         [
           { ...onMachines(`test/e2e/fixtures/shared-cluster.ts ${sharingFiles.join(" ")}`), kind: "tests" },
           onMachines("test/tools/conformance/main.ts"),
           onMachines(`test/tools/soak/main.ts ${shortWalk}`),
           onMachines("test/tools/story/main.ts 000"),
         ],
+        // Rigs mostly wait, which leaves time for the jobs that need no machines.
         [
+          ...slowFiles.map((file) => fileJob(file)),
           tool("shellcheck", "shellcheck", ".ci/run", ...scripts),
           program("test/tools/sim/main.ts --scenes --seeds 1"),
         ],
