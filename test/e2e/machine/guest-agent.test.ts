@@ -52,6 +52,8 @@ test("the freeze and the thaw complete, with the pool and a synchronous volume",
   await until("the volume is mounted", async () => (await apply()).includes("mount yes"), LIMIT_MS);
   // Podman does this with its storage. It makes the root file system the newest mount.
   await shell("mount --bind /opt /opt");
+  // On this kernel a loop device's direct writes pass a frozen file system. Buffered ones wait, as both kinds do on 6.12.
+  await shell("for loop in $(losetup -nO NAME); do losetup --direct-io=off $loop; done");
 
   assert.match(await backUp(poolDirectory, VOLUME), /^\{"return": \d+\}\n\{"return": 3\}\n$/);
   for (const directory of [poolDirectory, VOLUME])
