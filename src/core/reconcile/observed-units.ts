@@ -3,7 +3,7 @@ import { hooksOf } from "../feature.ts";
 import { dropInPath } from "../lease/drop-in.ts";
 import { type DelayClass, delayClassIn, isLeaseTarget, namesOf, unitFilePath } from "../lease/paths.ts";
 import type { MachineLink, UnitState } from "../machine/link.ts";
-import { type Seen, type Step, UNKNOWN_TEXT } from "./plan.ts";
+import { isRunning, type Seen, type Step, UNKNOWN_TEXT } from "./plan.ts";
 
 /**
  * The leader's observations of one machine's units. They are read when it connects, and updated by its steps and by
@@ -12,7 +12,10 @@ import { type Seen, type Step, UNKNOWN_TEXT } from "./plan.ts";
 export interface ObservedUnits {
   of(unit: string): Seen & { readonly state: UnitState | undefined };
   note(unit: string, change: Partial<Seen>): void;
-  noteState(state: UnitState): void;
+  /** `isListed`: the state was read, so it is not known when the unit entered it. */
+  noteState(state: UnitState, isListed?: boolean): void;
+  /** The drop-in with which the unit last started; undefined if that start was not observed. */
+  startedWith(unit: string): string | undefined;
   units(): Iterable<string>;
   has(unit: string): boolean;
 }
@@ -73,7 +76,7 @@ export async function observeUnits(
   for (const unit of units)
     observed.note(unit, { text: files.get(unitFilePath(unit)), dropIn: files.get(dropInPath(unit)) });
   // A signal that came meanwhile is newer than the list.
-  for (const state of states) if (!observed.of(state.name).state) observed.noteState(state);
+  for (const state of states) if (!observed.of(state.name).state) observed.noteState(state, true);
   // A fence removes the gates before it stops the target. So if the target is down, the listed gates may be gone by now. The
   // target may also be up again, after a fence that has ended since the list.
   for (const [delayS, { isHeld, fences }] of classes) {
@@ -99,6 +102,7 @@ export const isTemplate = (unit: string): boolean => unit.includes("@.");
 export function createObservedUnits(clock: Clock): ObservedUnits {
   const known = new Map<string, Seen>();
   const states = new Map<string, UnitState>();
+  const startDropIns = new Map<string, string | undefined>();
   /** Caches the results of `of`, which is called far more often than anything changes. */
   const merged = new Map<string, typeof unseen>();
   const merge = (unit: string): void => {
@@ -113,17 +117,20 @@ export function createObservedUnits(clock: Clock): ObservedUnits {
       const isBlank = next.text === undefined && next.dropIn === undefined && next.gate === undefined;
       if (isBlank && next.started === undefined && !next.isOutside) known.delete(unit);
       else known.set(unit, next);
-      if (!known.has(unit)) states.delete(unit);
+      if (!known.has(unit)) for (const map of [states, startDropIns]) map.delete(unit);
       merge(unit);
     },
-    noteState: (state) => {
+    noteState: (state, isListed) => {
       const { name, run } = state;
       if (!known.has(name) && !isLeaseTarget(name)) return;
+      if (isRunning(state) && !isRunning({ active: states.get(name)?.active }))
+        startDropIns.set(name, isListed ? undefined : known.get(name)?.dropIn);
       // The machine's clock may be ahead, and a run cannot have begun after it was reported.
       const startedAtMs = Math.min(run?.startedAtMs ?? 0, clock.wall());
       states.set(name, run ? { ...state, run: { ...run, startedAtMs } } : state);
       merge(name);
     },
+    startedWith: (unit) => startDropIns.get(unit),
     units: () => known.keys(),
     has: (unit) => known.has(unit),
   };
@@ -179,5 +186,5 @@ async function rereadUnit(
   const [state] = await link.states([unit]);
   // A signal that came meanwhile is newer. An unchanged state is kept, because it has the result of the last run.
   const hasChanged = state?.active !== before?.active || state?.load !== before?.load;
-  if (state && hasChanged && observed.of(unit).state === before) observed.noteState(state);
+  if (state && hasChanged && observed.of(unit).state === before) observed.noteState(state, true);
 }

@@ -39,7 +39,7 @@ export function decideBackup(
   const observed = placement && machines.get(placement.machine)?.units;
   const run = observed?.of(by).state?.run;
   const isNew = run?.isGood && run.startedAtMs !== countedMs && (lastAt === null || run.startedAtMs > lastAt);
-  if (placement && isNew)
+  if (placement && isNew && usedPresentStandby(view, by, observed?.startedWith(by)))
     return { task: { kind: "saved", unit, by, machine: placement.machine, startedAt: run.startedAtMs } };
   // decideDataset reports the failures of other backup units.
   const service = archivedBy(by);
@@ -55,6 +55,18 @@ export function decideBackup(
   return againMs < 0
     ? { task: { kind: "backup-late", unit, by, lastAt, maxAgeMs } }
     : { againMs: againMs + 1 };
+}
+
+/**
+ * A run replicates to the former standby until the unit has its new drop-in. One whose start nobody observed counts only after an
+ * earlier run has reached the present standby.
+ */
+function usedPresentStandby({ state, catalog }: View, by: string, dropIn: string | undefined): boolean {
+  const { of = "", isForMachine } = catalog.get(by)?.flotilla.backup ?? {};
+  const { copy, fallback } = state.newestData.get(of) ?? {};
+  if (!isForMachine || !copy) return true;
+  if (dropIn === undefined) return !fallback && state.backups.get(of)?.at != null;
+  return new RegExp(`\\bBACKUP_COPY=${copy.number}\\b`).test(dropIn);
 }
 
 /** A snapshot that is to be restored and checked. */
@@ -185,7 +197,8 @@ export function decideFirstRun({ view, machines }: Situation, unit: string): Ver
   if (by === undefined || view.homeOf(by) !== dataset.machine || observed?.of(unit).active !== "active")
     return {};
   const { active, state } = observed.of(by);
-  const isSkipped = active === "inactive" && !state?.run?.isGood;
+  const isSkipped =
+    active === "inactive" && !(state?.run?.isGood && usedPresentStandby(view, by, observed.startedWith(by)));
   const hasRun =
     isRunning({ active }) || (!isSkipped && (state?.run?.startedAtMs ?? 0) > dataset.copy.since + SETTLE_MS);
   return hasRun ? {} : { task: by, holdMs: FIRST_RUN_MS };

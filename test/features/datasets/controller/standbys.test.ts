@@ -88,4 +88,26 @@ test("another machine gets copies at once where none is complete, and where the 
   }
 });
 
+test("a run that began before its machine knew the new standby does not count", async () => {
+  const { leader, host, save, pass, requests, machines, home, replica, clock } = await copied();
+  await save();
+  const { link, become } = machines[home(by)];
+  const { writeFiles } = link;
+  link.writeFiles = (files) => new Promise((resolve) => clock.after(3_000, () => resolve(writeFiles(files))));
+  const former = host();
+  await requests.setDrained(former, true, "drain");
+  await pass(1_000);
+  assert.is.not(host(), former);
+  link.writeFiles = writeFiles;
+  const startedAtMs = clock.wall();
+  become(by, "activating");
+  await pass(6_000);
+  become(by, "inactive", { startedAtMs, isGood: true });
+  await pass(1_000);
+  assert.is(replica.state.backups.get(unit).at, null);
+  await save();
+  assert.ok(replica.state.backups.get(unit).at > startedAtMs);
+  leader.end();
+});
+
 test.run();
