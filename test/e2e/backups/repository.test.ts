@@ -5,8 +5,8 @@ import { hostname, tmpdir } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { programText, programWithInput } from "../../../src/features/datasets/scripts/program.ts";
+import { directoriesScript } from "../../../src/features/datasets/scripts/storage.ts";
 import { resticFunction, resticThroughLogin } from "../../../src/features/datasets/scripts/transport.ts";
-import { shellScript } from "../../../src/util/shell-script.ts";
 import { missing, skipFileIf, testUnless } from "../../needs.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 
@@ -110,11 +110,7 @@ test("so is a lock that a power cut of the store has torn", () => {
 
 test("a damaged replica behind a link is set aside on its own disk", () => {
   shell("mv repository disk; ln -s disk repository");
-  shell(
-    'bash -c "$1" bash damaged "$2"',
-    shellScript("features/datasets/scripts/directories.sh"),
-    repository,
-  );
+  shell('bash -c "$1" bash damaged "$2"', directoriesScript(), repository);
   assert.is(examine(), "empty");
   assert.match(shell("ls repository/damaged-*"), "config");
 });

@@ -98,14 +98,9 @@ test("a snapshot is verified, and an older one restored", async () => {
 });
 
 test("a snapshot that would lack something is refused", async () => {
-  for (const [make, undo] of [
-    ["btrfs subvolume create inner", "rmdir inner"],
-    ["mkdir inner; mount -t tmpfs none inner", "umount inner; rmdir inner"],
-  ]) {
-    await atHome(`cd ${data}; ${make}`);
-    assert.match(await refusal("backup", "run", service), "contains a subvolume or a mount point");
-    await atHome(`cd ${data}; ${undo}`);
-  }
+  await atHome(`cd ${data}; mkdir inner; mount -t tmpfs none inner`);
+  assert.match(await refusal("backup", "run", service), "contains a mount point");
+  await atHome(`cd ${data}; umount inner; rmdir inner`);
 });
 
 test("a copy that breaks off is no snapshot, and the next run clears it away", async () => {

@@ -70,12 +70,16 @@ const listing: Listing<Row> = {
   notes: (rows) => [...new Set(rows.flatMap(warningsOf))].map((warning) => `Warning: ${warning}`),
 };
 
+const describeOmitted = (paths: readonly string[]): string =>
+  `device files are not replicated: ${paths.slice(0, 3).join(", ")}${paths.length > 3 ? ` and ${paths.length - 3} more` : ""}`;
+
 function warningsOf(row: Row): string[] {
   const ofVolume = [...syncVolumeProblems(row.name, row.volume)].map(describeProblem);
   const isChecked = row.path !== null && !row.unchecked.some(({ machine }) => machine.id === row.machine.id);
   return [
     ...(row.waiting === null ? ofVolume : [row.waiting]),
     ...(isChecked && !row.isFound ? [`${locate(row)} was not found`] : []),
+    ...(row.role === "newest" && row.omitted ? [describeOmitted(row.omitted)] : []),
     ...row.unchecked.map(({ problem }) => `the list may be incomplete: ${problem}`),
   ];
 }

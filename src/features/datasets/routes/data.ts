@@ -38,6 +38,10 @@ const dataDirectory = z.strictObject({
     .describe("false if the directory is on record, but was not found or could not be checked"),
   bytes: z.number().nullable().describe("null if not measured"),
   modifiedAt: instant.nullable(),
+  omitted: z
+    .array(z.string())
+    .optional()
+    .describe("device files that are not replicated, quoted for the shell"),
 });
 
 const datasetView = z.strictObject({
@@ -280,9 +284,21 @@ async function viewDataset(leading: Leading, name: string): Promise<DatasetView>
 async function directoriesOn(leading: Leading, dataset: Dataset, id: string): Promise<DataDirectoryView[]> {
   const found = dataset.paths ? await linkTo(leading.leader, id).listData(dataset.paths) : [];
   return found.flatMap((directory) => {
-    const { path, bytes, modifiedMs } = directory;
+    const { path, bytes, modifiedMs, omitted } = directory;
     const role = roleOf(dataset, id, directory);
     const modifiedAt = modifiedMs === null ? null : new Date(modifiedMs).toISOString();
-    return role ? [{ role, machine: machineRefOf(leading, id), path, isFound: true, bytes, modifiedAt }] : [];
+    return role
+      ? [
+          {
+            role,
+            machine: machineRefOf(leading, id),
+            path,
+            isFound: true,
+            bytes,
+            modifiedAt,
+            ...(omitted && { omitted }),
+          },
+        ]
+      : [];
   });
 }

@@ -76,8 +76,8 @@ const explanations: readonly Explanation[] = [
   {
     code: "backup-nested",
     says: /backup-nested:/,
-    message: "the directory was not backed up because it contains a subvolume or a mount point",
-    hint: "move the subvolume or mount point elsewhere, or replace it with a plain directory",
+    message: "the directory was not backed up because it contains a mount point",
+    hint: "move the mount point elsewhere, or replace it with a plain directory",
   },
   {
     code: "backup-archiver",
@@ -172,6 +172,12 @@ const explanations: readonly Explanation[] = [
     says: /backup-no-snapshot:|no snapshot found|no matching ID|invalid id|failed to find snapshot/i,
     message: "snapshot not found",
     hint: "run flotillactl backup list to see the available snapshots",
+  },
+  {
+    code: "backup-store-full",
+    says: /backup-pool-reserve:/,
+    message: "the standby's pool has no space for the replica",
+    hint: "flotillactl data list shows what takes the space; delete data, or raise the pool's size in cluster.toml and run flotillactl bootstrap",
   },
   {
     code: "backup-store-full",

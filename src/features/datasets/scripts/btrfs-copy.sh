@@ -1,7 +1,7 @@
 #!/bin/bash
 # Replicates snapshots of a btrfs subvolume to a standby machine, for Flotilla's templates btrfs-backup.service and btrfs-restore.service.
 #
-#   btrfs-copy.sh save | restore | list | size ID | fetch ID DIRECTORY
+#   btrfs-copy.sh save | restore | list | size ID | fetch ID DIRECTORY | trim PERCENT [NAME]
 #   btrfs-copy.sh serve KEEP FUNCTION [NAME [PARENT]]   on the standby, for a restricted key
 #
 # The cluster sets the standby machine (BACKUP_HOST; empty if it is this machine), and the number of the standby assignment
@@ -43,11 +43,15 @@ list_names() { # oldest first
   for path in "$copies"/[0-9]*; do echo "${path##*/}"; done
 }
 
-is_subvolume() { [ -d "$1" ] && [ "$(stat -c %i "$1")" = 256 ]; } # PATH. A link to a subvolume does not count.
-
-remove() { # PATH
-  ! is_subvolume "$1/data" || btrfs subvolume delete "$1/data" >/dev/null
-  rm -rf --one-file-system "$1"
+@SHARED_FUNCTIONS@
+remove() { # PATH. The leader may be deleting the same snapshot.
+  local path
+  for path in "$1"/[0-9]*; do remove "$path"; done
+  {
+    flock 8
+    ! is_subvolume "$1/data" || btrfs subvolume delete "$1/data" >/dev/null
+    rm -rf --one-file-system "$1"
+  } 8<"$copies"
 }
 
 begin() { # NAME. Removes incomplete snapshots of earlier runs, so that a failed machine cannot complete them later.
@@ -65,20 +69,28 @@ alias_parent() { # PARENT DIRECTORY
   btrfs -q send -p "$path" "$path" | btrfs -q receive "$2"
 }
 
-receive() { # NAME [PARENT]. The status is 98 if only a full transfer can succeed.
-  local errors status=0 alias=$copies/.0-parent
+receive() { # NAME [PARENT]. The status is 96 for a device file, 97 without room, and 98 if only a full transfer can succeed.
+  local errors status=0 alias=$copies/.0-parent parent gate=(cat)
   begin "$1"
   # Release 0.6.0 does not name the parent, which is one of the last two snapshots.
-  make_room 20 "${2:-$(list_names | tail -n 2 | sed -n 1p)}"
+  parent=${2:-$(list_names | tail -n 2 | sed -n 1p)}
+  [ -n "${is_restore:-}" ] || ! is_in_pool || gate=(admit "$parent")
+  make_room 20 "$parent"
   [ -z "${2:-}" ] || alias_parent "$2" "$alias"
   # The stream comes from another machine: it must not write outside this directory, nor to a device that it creates.
-  errors=$(flock "$copies/.$1" setpriv --bounding-set=-mknod btrfs -q receive --chroot -e "$copies/.$1" 2>&1) || status=$?
+  errors=$({ "${gate[@]}" | flock "$copies/.$1" setpriv --bounding-set=-mknod btrfs -q receive --chroot -e "$copies/.$1"; } 2>&1) ||
+    status=$?
   remove "$alias"
-  [ $status != 0 ] || return 0
+  if [ $status = 0 ]; then
+    [ ! -L "$copies/refused" ] || rm "$copies/refused"
+    [[ $errors != *"deleting snapshot"* ]] || echo "$errors" >&2
+    return 0
+  fi
   echo "$errors" >&2
   # The incomplete snapshot may have filled a file system that other services use.
   remove "$copies/.$1"
   btrfs -q filesystem sync "$copies"
+  case $errors in *backup-pool-reserve:*) return 97 ;; *"mknod "*"Operation not permitted"*) return 96 ;; esac
   # A stream does not carry chattr +C, and files that differ in it cannot share blocks.
   case $errors in *"failed to clone"*"Invalid argument"* | *"did not find source subvol"* | *"cannot find parent"*) return 98 ;; esac
   return $status
@@ -101,36 +113,6 @@ is_pinned() { grep -qsF ":$(cut -d_ -f5 <<<"$1")" "$copies/pinned"; } # NAME. Th
 prune() {
   local name
   for name in $(list_names | head -n "-$keep"); do is_pinned "$name" || forget "$name"; done
-}
-
-free_bytes() { echo $(($(stat -f -c '%a * %S' "$copies"))); }
-
-is_short_of() { # PERCENT of free space. Outside the pool, the administrator has chosen how many snapshots to keep.
-  [[ -n $keep && $copies = /var/lib/flotilla-pool/* ]] && (($(stat -f -c '100 * %a / %b' "$copies") < $1))
-}
-
-reclaim() { # btrfs frees the blocks of deleted snapshots in the background, and counts them at the next commit.
-  btrfs -q filesystem sync "$copies"
-  timeout 60 btrfs subvolume sync "$copies" >/dev/null || [ $? = 124 ]
-  sync -f "$copies"
-}
-
-make_room() { # PERCENT [NAMES]. Deletes the oldest snapshots until so much is free, except for the newest and the named ones.
-  local name ordinary=() pinned=()
-  is_short_of "$1" || return 0
-  reclaim
-  for name in $(list_names | head -n -1); do
-    if is_pinned "$name"; then pinned+=("$name"); else ordinary+=("$name"); fi
-  done
-  # A full pool would stop the service, so pinned snapshots go too, but last.
-  (($1 <= 20)) || pinned=()
-  for name in "${ordinary[@]}" "${pinned[@]}"; do
-    is_short_of "$1" || break
-    [[ ${2:-} != *"$name"* ]] || continue
-    echo "less than $1% of the pool of $HOSTNAME is free: deleting snapshot $name" >&2
-    forget "$name"
-    reclaim
-  done
 }
 
 hold() { # NAME
@@ -203,8 +185,26 @@ at_keeper() { # FUNCTION ARGUMENT... Runs the function as root on the standby.
 
 latest_common() { comm -12 <(list_names) <(echo "$1") | tail -n 1; } # NAMES on the standby
 
-push() { send ".$1" "${2:-}" | at_keeper receive "$@"; } # NAME [PARENT]
-pull() { at_keeper send "$1" "${2:-}" | receive "$@"; }
+estimate() { # NAME PARENT. The bytes of a stream at most, without reading the data.
+  btrfs -q send --no-data ${2:+-p "$copies/$2/data"} "$copies/$1/data" | btrfs receive --dump |
+    awk '$1 == "update_extent" { sum += substr($NF, 5) } END { printf "%.0f", sum }'
+}
+
+push() { # NAME [PARENT]
+  local status=0 refusal=$BACKUP_LOCK.refused
+  # A stream that was refused must not load the standby in every run. The estimate ignores shared blocks, so the refusal expires.
+  if is_recent "$refusal"; then at_keeper expect_room "$(estimate ".$1" "${2:-}")" </dev/null || return; fi
+  [ -n "${2:-}" ] || find_devices "$copies/.$1" || return
+  send ".$1" "${2:-}" | at_keeper receive "$@" || status=$?
+  if [ $status = 96 ] && find_devices "$copies/.$1"; then
+    status=0
+    send ".$1" "${2:-}" | at_keeper receive "$@" || status=$?
+  fi
+  if [ $status = 97 ]; then echo "$1" >"$refusal"; elif [ -e "$refusal" ]; then rm "$refusal"; fi
+  return $status
+}
+
+pull() { at_keeper send "$1" "${2:-}" | is_restore=yes receive "$@"; }
 
 transfer() { # push|pull NAME NAMES_ON_THE_STANDBY
   local parent status=0
@@ -231,15 +231,6 @@ need_subvolume() {
   ! mountpoint -q "$directory" || fail backup-no-subvolume "$directory is a mount point: use a subdirectory instead"
 }
 
-refuse_nested() { # a snapshot contains nested subvolumes and mounts only as empty directories
-  local nested
-  nested=$(
-    btrfs subvolume list -o "$directory" | sed 's/.* path //'
-    findmnt -ln -o TARGET | below=$(readlink -f "$directory")/ awk 'index($0, ENVIRON["below"]) == 1'
-  )
-  [ -z "$nested" ] || fail backup-nested "a snapshot of $directory would not include $nested"
-}
-
 # While runs fail, the snapshots on this machine retain ever more overwritten data. Without the last one, the next transfer is a
 # full one, so it is deleted only if that at least doubles the free space.
 release_space() {
@@ -260,7 +251,7 @@ save() {
   expect_no_link "$directory"
   need_btrfs
   need_subvolume
-  refuse_nested
+  refuse_mounts
   expect_paths_mounted
   # A stopped service is down until this run ends, so pruning can wait.
   [ "${BACKUP_STOPPED:-}" != yes ] || keep=
@@ -278,8 +269,10 @@ save() {
     yes:*) ;;
     *:files:* | *:freeze:* | *:*:*:*) [ -z "${BACKUP_TAG:-}" ] || { sync -f "$directory"; pause; } ;;
   esac
-  btrfs subvolume snapshot -r "$directory" "$copies/.$name/data" >/dev/null
+  take_snapshot "$directory" "$copies/.$name"
   resume
+  merge_nested "$copies/.$name"
+  omit_devices "$copies/.$name"
   holds_data "$copies/.$name/data" || fail backup-empty "$directory is empty"
   transfer push "$name" "$theirs"
   # A standby accepts only arguments that begin with a digit.
@@ -360,7 +353,7 @@ list() { # in the JSON format of restic snapshots
 
 # Units keep their own copy of this script, so later releases must still serve these requests.
 serve() {
-  local request='^(all|[1-9][0-9]*) (list_names|receive|finish|send|measure|pack)( [0-9][0-9A-Za-z_:.-]*){0,2}$'
+  local request='^(all|[1-9][0-9]*) (list_names|receive|finish|send|measure|pack|expect_room)( [0-9][0-9A-Za-z_:.-]*){0,2}$'
   [[ $* =~ $request ]] && [[ $2 = list_names || $# -ge 3 ]] || fail backup-store-denied "not a replication request"
   keep=${1#all}
   need_btrfs
@@ -368,7 +361,7 @@ serve() {
 }
 
 case ${1:-} in
-  serve) "$@" ;;
+  serve | trim) "$@" ;;
   save | restore)
     # A backup and a restore must not run at the same time.
     exec 9>>"$BACKUP_LOCK.btrfs"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Lists and deletes the directories of a dataset on one machine.
+# Lists and deletes the directories of a dataset on one machine. The functions of btrfs-subvolumes.sh precede this script.
 #
 #   directories.sh list DIRECTORY REPOSITORY [MOUNT...]
 #                                                prints KIND, STAY, BYTES, MODIFIED and PATH of each, separated by tabs
@@ -25,11 +25,33 @@ stay_of() {
   { echo 0; [ ! -e "$marker" ] || sed -n '/^[0-9][0-9]*$/p' "$marker"; } | sort -n | tail -n 1
 }
 
+declare -A sizes # by path, for directories that share blocks; empty if unknown
+
+measure_shared() {
+  local measured kind bytes path
+  [ -d "$directory.copies" ] && is_on_btrfs "$directory.copies" || return 0
+  sizes[$directory.copies]=
+  measured=$(measure_subvolumes "$directory") || return 0
+  while read -r kind bytes _ path; do
+    [[ $kind = data || $kind = set-aside ]] || path=$directory.copies
+    sizes[$path]=$((${sizes[$path]:-0} + bytes))
+  done <<<"$measured"
+}
+
+list_omitted() { # the device files that replication leaves out
+  local path
+  [ -s "$directory.copies/devices" ] || return 0
+  while IFS= read -r -d '' path; do
+    [[ ! -b $directory/$path && ! -c $directory/$path ]] || printf 'omitted\t%q\n' "$directory/$path"
+  done <"$directory.copies/devices"
+}
+
 describe() { # KIND PATH
   local usage
   [ -d "$2" ] || return 0
   # du fails when files vanish under a running service, but still prints the total. After a timeout the size is unknown.
   usage=$(timeout 5 du -sD -B1 --time --time-style=+%s "$2" 2>/dev/null | cut -f1,2) || true
+  [ -z "${sizes[$2]+set}" ] || usage=${sizes[$2]}$'\t'${usage#*$'\t'}
   printf '%s\t%s\t%s\t%s\n' "$1" "$(stay_of "$2")" "${usage:-$'\t'}" "$2"
 }
 
@@ -66,13 +88,16 @@ delete() { # PATH STAY
   if [[ $path = *.copies || $path = *.copies[./]damaged-* ]]; then
     for snapshot in "$path"/{,.}[0-9]*/data; do btrfs -q subvolume delete "$snapshot"; done
   fi
+  if is_subvolume "$path" && is_on_btrfs "$path"; then delete_subvolume "$path"; fi
   rm -rf --one-file-system "$path"
   rm -f "$path.flotilla-stay"
 }
 
 case $1 in
   list)
+    measure_shared
     describe data "$directory"
+    list_omitted
     for path in "$directory".before-* "$directory".incoming-* "$directory.failed-restore"; do describe set-aside "$path"; done
     for path in "$directory.copies" "${3:-}"; do describe snapshots "$path"; done
     for path in "${3:-$directory.copies}"{.,/}damaged-*; do describe set-aside "$path"; done

@@ -85,10 +85,11 @@ export function programLines(program: string, kind?: string, release?: Release):
   return `${head}\n${escaped.replace(/^/gm, "StandardInputText=")}`;
 }
 
+const joinScripts = (...names: string[]): string => names.map((name) => scriptOf(name, {})).join("\n");
+
 /** The script of btrfs units. The build writes it to templates/btrfs-copy.sh. */
 export const btrfsScript = (): string =>
   shellScript("features/datasets/scripts/btrfs-copy.sh", {
-    FUNCTIONS: ["layout", "pause"]
-      .map((name) => shellScript(`features/datasets/scripts/${name}.sh`))
-      .join("\n"),
+    SHARED_FUNCTIONS: joinScripts("btrfs-subvolumes", "btrfs-space"),
+    FUNCTIONS: joinScripts("layout", "pause", "btrfs-files"),
   });

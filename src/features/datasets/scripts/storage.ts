@@ -24,15 +24,23 @@ export interface DataDirectory {
   /** Null if measuring took too long. */
   readonly bytes: number | null;
   readonly modifiedMs: number | null;
+  /** Its device files that replication leaves out, quoted for the shell. */
+  readonly omitted?: string[];
 }
 
 const LIST_MS_MAX = 60_000;
 const DELETE_MS_MAX = 600_000;
 
+export const withSubvolumeFunctions = (script: string): string =>
+  `${shellScript("features/datasets/scripts/btrfs-subvolumes.sh")}${script}`;
+
+export const directoriesScript = (): string =>
+  withSubvolumeFunctions(shellScript("features/datasets/scripts/directories.sh"));
+
 async function run(connection: Connection, args: readonly string[], limitMs: number): Promise<string> {
   const { stdout } = await runScript(connection, {
     shell: "bash",
-    text: shellScript("features/datasets/scripts/directories.sh"),
+    text: directoriesScript(),
     isPiped: true,
     args,
     limitMs,
@@ -48,12 +56,15 @@ export async function listData(connection: Connection, paths: DatasetPaths): Pro
 
 export function parseDirectories(output: string): DataDirectory[] {
   const lines = output.matchAll(/^(data|set-aside|snapshots)\t(\d+)\t(\d*)\t(\d*)\t(.+)$/gm);
-  return [...lines].map(([, kind, stay, bytes, modified, path = ""]) => ({
+  // They belong to the dataset's own directory, which is listed first.
+  const omitted = output.match(/(?<=^omitted\t).+/gm);
+  return [...lines].map(([, kind, stay, bytes, modified, path = ""], index) => ({
     kind: kind as DataDirectory["kind"],
     path,
     stay: Number(stay),
     bytes: bytes ? Number(bytes) : null,
     modifiedMs: modified ? 1000 * Number(modified) : null,
+    ...(omitted && index === 0 && { omitted: [...omitted] }),
   }));
 }
 

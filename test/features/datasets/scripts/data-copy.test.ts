@@ -18,7 +18,7 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { scriptCommand } from "../../../../src/core/machine/script.ts";
 import { backupSteps, markCall, restoreSteps } from "../../../../src/features/datasets/scripts/data-marks.ts";
-import { parseDirectories } from "../../../../src/features/datasets/scripts/storage.ts";
+import { directoriesScript, parseDirectories } from "../../../../src/features/datasets/scripts/storage.ts";
 import { shellScript } from "../../../../src/util/shell-script.ts";
 
 // The scripts run for real, in a directory that stands for a machine.
@@ -215,16 +215,7 @@ test("a failed restore beside the newest data reports its own reason, without cr
 });
 
 const directories = ({ run, data }: Machine, verb: string, ...args: string[]) =>
-  run([
-    "bash",
-    "--norc",
-    "-c",
-    shellScript("features/datasets/scripts/directories.sh"),
-    "directories",
-    verb,
-    data,
-    ...args,
-  ]);
+  run(["bash", "--norc", "-c", directoriesScript(), "directories", verb, data, ...args]);
 const listed = (machine: Machine) => parseDirectories(directories(machine, "list").said);
 const contents = (machine: Machine) => listed(machine).map(({ path }) => readFileSync(`${path}/f`, "utf8"));
 
@@ -317,7 +308,7 @@ test("a dataset on a synchronous volume lists what it left in the pool", ({ mach
   const { directory, run } = machine;
   const left = [".before-1", ".copies"].map((suffix) => `${directory}/flotilla-pool/db.service${suffix}`);
   for (const path of left) mkdirSync(path, { recursive: true });
-  const script = shellScript("features/datasets/scripts/directories.sh");
+  const script = directoriesScript();
   const { said } = run([
     "bash",
     "--norc",

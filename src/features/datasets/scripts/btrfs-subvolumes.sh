@@ -1,0 +1,58 @@
+# shellcheck shell=bash
+# Measures and deletes the subvolumes of a dataset. btrfs-copy.sh, directories.sh and pool-usage.sh include these functions.
+
+is_subvolume() { [ -d "$1" ] && [ "$(stat -c %i "$1")" = 256 ]; } # PATH. A link to a subvolume does not count.
+
+is_on_btrfs() { command -v btrfs >/dev/null && [ "$(stat -f -c %T "$1")" = btrfs ]; } # PATH
+
+nested_subvolumes() { # SUBVOLUME. Prints the relative paths of its children, each followed by a NUL byte.
+  local listed
+  listed=$(btrfs subvolume list -o "$1")
+  # That list is quick, but its paths cannot be parsed.
+  [ -z "$listed" ] || find "$1" -xdev -ignore_readdir_race -mindepth 1 -type d -printf '%i %P\0' | sed -zn 's/^256 //p'
+}
+
+delete_subvolume() { # PATH. Unlike rm, this also deletes immutable files and nested subvolumes.
+  local child
+  while IFS= read -r -d '' child; do delete_subvolume "$1/$child"; done < <(nested_subvolumes "$1")
+  btrfs -q subvolume delete "$1"
+}
+
+list_extents() { # KIND PATH GENERATION DEADLINE. Lists those that were written since that generation.
+  echo "$1 $2"
+  ((SECONDS < $4)) || return
+  # A snapshot may have been pruned meanwhile.
+  timeout $(($4 - SECONDS + 1)) btrfs subvolume find-new "$2" "$3" || [ ! -e "$2" ]
+}
+
+list_dataset_extents() { # DIRECTORY
+  local path snapshots=("$1".copies/[0-9]*/data) since=0 deadline=$((SECONDS + 20))
+  ! is_subvolume "$1" || list_extents data "$1" 0 $deadline || return
+  for path in "${snapshots[@]: -1}"; do list_extents latest "$path" 0 $deadline || return; done
+  for path in "$1".before-* "$1.failed-restore"; do
+    ! is_subvolume "$path" || list_extents set-aside "$path" 0 $deadline || return
+  done
+  for path in "${snapshots[@]}"; do
+    [ "$path" != "${snapshots[-1]}" ] || break
+    list_extents history "$path" "${since:-0}" $deadline || return
+    since=$(btrfs subvolume show "$path" | awk '/Gen at creation:/ { print $NF }') || since=0
+  done
+}
+
+# measure_subvolumes DIRECTORY prints "KIND BYTES UNSHARED PATH" for each subvolume, and fails if that takes too long. An extent
+# counts in the BYTES of the first subvolume that has it, including its overwritten parts, so the sizes add up to the space in use.
+# UNSHARED is the size of a full copy. du would count an extent once in each snapshot, and quotas would slow down every commit.
+measure_subvolumes() {
+  list_dataset_extents "$1" | awk '
+    /^(data|latest|set-aside|history) \// { kind[++n] = $1; path[n] = substr($0, length($1) + 2) }
+    $1 == "inode" && $15 == "flags" && ($10 != 0 || $16 ~ /INLINE/) {
+      extent = $10 != 0 ? $10 : $2 ":" $14
+      if (!(extent in owner)) owner[extent] = n
+      if ($12 + $7 > size[extent]) size[extent] = $12 + $7
+      unshared[n] += $7
+    }
+    END {
+      for (extent in owner) bytes[owner[extent]] += size[extent]
+      for (i = 1; i <= n; i++) printf "%s %.0f %.0f %s\n", kind[i], bytes[i], unshared[i], path[i]
+    }'
+}

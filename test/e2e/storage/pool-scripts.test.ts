@@ -1,0 +1,197 @@
+import { execFileSync, spawnSync } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { btrfsScript } from "../../../src/features/datasets/scripts/program.ts";
+import { directoriesScript, parseDirectories } from "../../../src/features/datasets/scripts/storage.ts";
+import { shellScript } from "../../../src/util/shell-script.ts";
+
+// Replication between two real pools, without a cluster. Each "machine" is a mount namespace.
+
+const POOL = "/var/lib/flotilla-pool";
+const DATA = `${POOL}/db.service`;
+const COPIES = `${DATA}.copies`;
+const LATEST = `$(ls -d ${COPIES}/[0-9]* | tail -n 1)/data`;
+
+let root = "";
+const host = (script) => execFileSync("sh", ["-ec", script], { cwd: root });
+
+function attempt(machine, script) {
+  const env = {
+    ...{ PATH: `${root}:${process.env.PATH}`, BACKUP_DIRECTORY: DATA, BACKUP_LOCK: `${root}/lock` },
+    ...{ BACKUP_COPY: "1", BACKUP_KEY: "key", BACKUP_HOST: "root@standby", BACKUP_HOST_KEY: "key" },
+    ...{ BACKUP_RESTRICTED: "yes", BACKUP_KEEP: "20", SHLVL: "2" },
+  };
+  return spawnSync(`${root}/on`, [machine, "bash", "-ec", script], { env, encoding: "utf8" });
+}
+
+function on(machine, script) {
+  const { status, stdout, stderr } = attempt(machine, script);
+  assert.is(status, 0, `${script}: ${stderr}${stdout}`);
+  return stdout.trim();
+}
+
+const change = (script) => on("home", `cd ${DATA}; ${script}`);
+const save = () => on("home", "btrfs-copy.sh save 2>&1");
+const write = (path, mib) =>
+  `dd if=/dev/urandom of=${path} bs=1M count=${mib} conv=notrunc,fsync status=none`;
+const freeMib = (machine) => Number(on(machine, `sync -f ${POOL}; df -m --output=avail ${POOL} | tail -n 1`));
+const snapshots = (machine) => on(machine, `ls ${COPIES}`).match(/^\d.*/gm) ?? [];
+const addNeighbour = () => on("standby", `mkdir ${POOL}/git.service`);
+
+/** Names, types, owners, modes, contents and extended attributes. */
+const contents = (machine, path) =>
+  on(
+    machine,
+    `cd ${path}; find . ! -name 'device*' -printf '%p %y %U %m %l\\n' | sort; find . -type f -exec cksum {} + | sort
+    tar -c --xattrs --xattrs-include='*' --sort=name . | { grep -a SCHILY.xattr || :; } | sed 's/.*SCHILY//' | sort`,
+  );
+const expectReplicated = () => assert.is(contents("standby", LATEST), contents("home", DATA));
+
+test.before.each(() => {
+  root = mkdtempSync("/var/tmp/flotilla-pools-");
+  const files = {
+    "btrfs-copy.sh": btrfsScript(),
+    "directories.sh": `#!/bin/bash\n${directoriesScript()}`,
+    "replica-access.sh": shellScript("features/datasets/scripts/replica-access.sh"),
+    "key.grant": `${DATA}\n\n`,
+    on: `#!/bin/sh
+      cd /
+      exec unshare -m sh -ec 'umount -qR /var/lib 2>/dev/null || :; mount -t tmpfs none /var/lib; mkdir ${POOL} /var/lib/git
+        mount --bind ${root}/$0 ${POOL}
+        [ ! -d ${POOL}/git.service ] || mount --bind ${POOL}/git.service /var/lib/git
+        exec "$@"' "$@"`,
+    ssh: `#!/bin/sh
+      until [ "$1" = root@standby ]; do shift; done; shift
+      echo "$*" >>${root}/requests
+      exec env -i PATH="$PATH" SHLVL=2 on standby ${root}/replica-access.sh key "$*"`,
+  };
+  for (const [name, text] of Object.entries(files)) writeFileSync(`${root}/${name}`, text, { mode: 0o755 });
+  // Without nodev, as on a file system of the administrator.
+  host(`for pool in home standby; do
+    truncate -s 256M $pool.img; mkfs.btrfs -q -m single -n $(getconf PAGESIZE) $pool.img; mount -o loop,noatime,X-mount.mkdir $pool.img $pool
+  done`);
+  on("home", `btrfs subvolume create ${DATA}; echo 1 >${DATA}.flotilla-stay; echo kept >${DATA}/file`);
+});
+
+test.after.each(() => {
+  host("umount home standby");
+  rmSync(root, { recursive: true });
+});
+
+test("device files are named and left out, and everything else is replicated", () => {
+  change("mkdir spool; mknod spool/device c 1 9");
+  assert.match(save(), `the device file ${DATA}/spool/device is not replicated`);
+  change(
+    "mkdir $'./-a\\n'; mknod $'./-a\\n/device\\n' c 1 3; chattr +i ./-a?; ln spool/device device2; mknod whiteout c 0 0",
+  );
+  assert.not.match(save(), "sending all data");
+  expectReplicated();
+  assert.is(on("standby", `find ${COPIES} -name 'device*'`), "");
+  assert.is(change("find . -name 'device*' -printf x"), "xxx");
+  assert.is(parseDirectories(on("home", `directories.sh list ${DATA}`))[0].omitted.length, 3);
+
+  // The recorded paths now name a regular file, and a device outside the dataset.
+  change(`rm device2; echo data >device2; mv spool ${POOL}/outside; ln -s ${POOL}/outside spool`);
+  assert.not.match(save(), "device");
+  assert.is(on("standby", `cat ${LATEST}/device2`), "data");
+  on("home", `test -c ${POOL}/outside/device`);
+});
+
+test("the standby refuses a stream with a device", () => {
+  change(`mknod device c 1 3; btrfs subvolume snapshot -r . ${POOL}/data`);
+  assert.match(
+    attempt("home", `btrfs send ${POOL}/data | ssh root@standby btrfs 20 receive 1`).stderr,
+    "mknod",
+  );
+  assert.is(on("standby", `find ${POOL} -type c`), "");
+});
+
+test("unusual files are replicated, changed and deleted", () => {
+  save();
+  change(`mkfifo fifo; touch ./-x $'new\\nline' $'\\xff*' "$(printf %0255d 0)" o257-7-0; ln -s /nowhere link; ln file hard
+    for name in program fixed log; do echo 1 >$name; done; truncate -s 20M sparse; fallocate -l 1M allocated
+    touch -d 1901-01-01 old; chown 4000000000 old; chmod 6755 program; mkdir -m 0 closed; chattr +i fixed; chattr +a log
+    python3 -c 'import os, socket, struct
+socket.socket(socket.AF_UNIX).bind("socket")
+for name in "user.a", "trusted.a", "security.a": os.setxattr("file", name, b"x" * 3000)
+os.setxattr("program", "security.capability", struct.pack("<5I", 0x2000001, 1 << 27, 0, 0, 0))'`);
+  save();
+  expectReplicated();
+  change("echo 2 >>log; chattr -i fixed; echo 2 >fixed; chattr +i fixed; mv socket fifo; rm ./-x");
+  save();
+  expectReplicated();
+  on("home", `directories.sh superseded ${DATA} 1`);
+  assert.is(on("home", `ls ${POOL}`), "db.service.copies");
+});
+
+test("nested subvolumes arrive as directories, and are not sent again", () => {
+  change(`mkdir a; for path in $'a/in ner\\n' $'a/in ner\\n/deep' b; do btrfs subvolume create "$path"; echo 1 >"$path/f"; done
+    ${write("b/large", 20)}; mknod b/device c 1 3; chown 7 b`);
+  save();
+  expectReplicated();
+  const before = freeMib("standby");
+  change("echo 2 >b/f");
+  save();
+  expectReplicated();
+  assert.ok(before - freeMib("standby") < 5);
+  on("home", `directories.sh superseded ${DATA} 1; directories.sh delete ${DATA} ${COPIES} 0`);
+  assert.is(on("home", `ls ${POOL}`), "");
+});
+
+test("a replica leaves room for a neighbour, and resumes when it fits", () => {
+  addNeighbour();
+  save();
+  on("standby", `fallocate -l ${freeMib("standby") - 70}M ${POOL}/git.service/large`);
+  change(write("uploads", 55));
+  assert.match(attempt("home", "btrfs-copy.sh save").stderr, "backup-pool-reserve:");
+  on("standby", write(`${POOL}/git.service/push`, 50));
+  assert.is(on("standby", `cat ${LATEST}/file`), "kept");
+
+  host("rm requests");
+  assert.match(attempt("home", "btrfs-copy.sh save").stderr, "backup-pool-reserve:");
+  assert.not.match(String(host("cat requests")), "receive");
+  on("standby", `rm ${POOL}/git.service/*; sync -f ${POOL}`);
+  save();
+  expectReplicated();
+  on("standby", `test ! -L ${COPIES}/refused`);
+});
+
+test("without a neighbour, a replica may use the whole pool", () => {
+  on("standby", `fallocate -l ${freeMib("standby") - 45}M ${POOL}/other`);
+  change(write("uploads", 25));
+  save();
+  expectReplicated();
+});
+
+test("sizes add up, and trimming spares the latest snapshot unless it is named", () => {
+  change(write("constant", 20));
+  for (let round = 0; round < 3; round++) {
+    change(write("table", 10));
+    save();
+  }
+  const sizes = (machine) =>
+    parseDirectories(on(machine, `directories.sh list ${DATA}`)).map(({ bytes }) =>
+      Math.round(bytes / 2 ** 20),
+    );
+  assert.equal([sizes("home"), sizes("standby")], [[30, 20], [50]]);
+  const names = snapshots("standby");
+  on("standby", `btrfs-copy.sh trim 30; btrfs-copy.sh trim 99 ${names[1]}`);
+  assert.equal(snapshots("standby"), names);
+  on("standby", "btrfs-copy.sh trim 99");
+  assert.equal(snapshots("standby"), [names[2]]);
+  on("standby", `btrfs-copy.sh trim 99 ${names[2]}`);
+  assert.equal(snapshots("standby"), []);
+});
+
+test("a history that takes no space survives a neighbour that fills the pool", () => {
+  for (const machine of ["home", "standby"])
+    on(machine, `fallocate -l ${freeMib(machine) - 30}M ${POOL}/other`);
+  for (let round = 0; round < 3; round++) {
+    change(`echo ${round} >file`);
+    save();
+  }
+  assert.equal([snapshots("home").length, snapshots("standby").length], [3, 3]);
+});
+
+test.run();
