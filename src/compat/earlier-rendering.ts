@@ -6,7 +6,7 @@ import { parseUnitFile } from "../core/unit/file.ts";
 import { type GivenFile, parseUnit, unitHash } from "../core/unit/unit.ts";
 import { projectOf, withoutMembership } from "../features/containers/options/compose.ts";
 import { isQuadlet } from "../features/containers/options.ts";
-import { composeScript } from "../features/containers/scripts/compose.ts";
+import { isShippedScript } from "../features/containers/scripts/compose.ts";
 
 // An upgrade changes the shipped templates and units. A command that the user has not changed must neither fail nor restart a
 // service because of that.
@@ -92,11 +92,10 @@ async function earlierScripts(
     const before = known.files?.find((file) => file.name === name)?.text ?? text;
     if (before === text) continue;
     if (isQuadlet(name) && before === withoutMembership(text)) scripts.set(name, before);
-    const versions =
-      text === composeScript()
-        ? (await (await import("./released-templates.ts")).readReleases()).map(composeScript)
-        : await earlierVersions(`templates/${name}`, text);
-    if (versions.includes(before)) scripts.set(name, before);
+    const isEarlier = isShippedScript(text)
+      ? isShippedScript(before)
+      : (await earlierVersions(`templates/${name}`, text)).includes(before);
+    if (isEarlier) scripts.set(name, before);
   }
   return scripts;
 }

@@ -71,3 +71,10 @@ export const programHash = (text: string): string =>
 
 /** The file that replaces a stored program. A program that the user has edited has none. */
 export const replacementOf = (text: string): string | undefined => replacements.get(programHash(text));
+
+const composeScripts = [
+  "3983ceb743feabfd", // 0.6.0
+  "534023738694739d", // 0.7.0
+];
+
+export const isReleasedComposeScript = (text: string): boolean => composeScripts.includes(programHash(text));

@@ -63,6 +63,7 @@ export const introducedIn = {
   "volume-disk-errors": 13,
   "proxy-authority": 13,
   "unfinished-rollbacks": 13,
+  "supplied-compose-script": 13,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

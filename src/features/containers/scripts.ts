@@ -7,12 +7,11 @@ import { shellScript } from "../../util/shell-script.ts";
 import { withPodmanFlags, withQuadletKeys } from "./decisions/podman-flags.ts";
 import { parseGenerated, type QuadletFile, serviceOf } from "./options.ts";
 import { withBridges } from "./scripts/bridges.ts";
-import { withCurrentWait } from "./scripts/earlier-waits.ts";
 import { maintainFirewall } from "./scripts/firewall.ts";
 import { imageInstaller } from "./scripts/image.ts";
-import { withKernelSupport } from "./scripts/kernel.ts";
 import { withPruneRecovery } from "./scripts/pruned.ts";
 import { withStaleNetworkRemoval } from "./scripts/stale-networks.ts";
+import { withSuppliedScript } from "./scripts/supplied-script.ts";
 
 /** Where distributions put podman's generator. */
 const generators = [
@@ -120,14 +119,10 @@ declare module "../../core/machine/link.ts" {
 export const hooks: ScriptHooks = {
   operations,
   bundleInstaller: imageInstaller,
-  extendUnit: (view, record, machine) => ({
-    record: withPruneRecovery(
-      view,
-      withBridges(
-        view,
-        withKernelSupport(withCurrentWait(withStaleNetworkRemoval(view, record, machine))),
-        machine,
-      ),
-    ),
-  }),
+  extendUnit: (view, stored, machine) => {
+    let record = withSuppliedScript(stored, view.catalog.get(stored.name)?.flotilla.image);
+    record = withStaleNetworkRemoval(view, record, machine);
+    record = withBridges(view, record, machine);
+    return { record: withPruneRecovery(view, record) };
+  },
 };

@@ -1,10 +1,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { readReleases } from "../../../src/compat/released-templates.ts";
 import { convertIn } from "../../../src/features/containers/commands/compose-files.ts";
 import { withoutMembership } from "../../../src/features/containers/options/compose.ts";
-import { composeScript } from "../../../src/features/containers/scripts/compose.ts";
 import { skipFileIf } from "../../needs.ts";
+import { releasedComposeScript } from "../../released/compose-script.ts";
 import { bootstrapCluster, openCluster } from "../../tools/rig/cluster.ts";
 import { installPackages } from "../../tools/rig/install.ts";
 import { hostPodman, openPodmanRig, useOwnPodmanStorage } from "../../tools/rig/podman.ts";
@@ -110,7 +109,7 @@ test("a container with the unit and the script of release 0.6.0 is not killed ei
   const deployed = new Map(["old-db.service", "old-app.service"].map((name) => [name, "[Unit]\n"]));
   for (const { name, text } of convertIn(`${shared}/old`, "compose.yaml", undefined, { deployed }).files)
     writeShared(rig, { [`former/${name}`]: withoutMembership(text) });
-  writeShared(rig, { "former/old.prepare.sh": (await readReleases()).map(composeScript).find(Boolean)! });
+  writeShared(rig, { "former/old.prepare.sh": releasedComposeScript() });
   await ctl(["apply", `${shared}/former`, "--timeout", "1"]);
   await until("old-db is late", async () => (await unit("old-db.service"))?.health?.isStarting === true);
   const { stderr } = await ctl(["start", "old-db", "--timeout", "5"]);

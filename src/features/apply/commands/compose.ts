@@ -7,6 +7,7 @@ import type { Session } from "../../../cli/session.ts";
 import { readText } from "../../../cli/units/local-unit.ts";
 import type { Warning } from "../../../cli/units/resolve.ts";
 import { matchesUnit } from "../../../cli/units/selection.ts";
+import { supports } from "../../../core/format.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { convertIn, type StagedProject, stageProject } from "../../containers/commands/compose.ts";
 import { surveyStorage } from "../../containers/commands/compose-storage.ts";
@@ -54,7 +55,7 @@ export async function readComposeTree(
   const at = join(directory, file);
   const boundary = createBoundary([directory, ...allowed]);
   const present = known.filter(({ isDestroyed }) => !isDestroyed);
-  const cluster = { ...deploymentOf(present), isRerendering };
+  const cluster = { ...deploymentOf(present), isRerendering, suppliesScript: await suppliesScript(client) };
   let conversion = convertIn(directory, file, boundary, cluster);
   const members = present.filter((unit) => projectOf(unit) === conversion.name).map(({ name }) => name);
   const skipped = new Set(conversion.directories.map((path) => resolve(directory, path)));
@@ -139,6 +140,11 @@ export async function readComposeTree(
       ),
   });
   return treeOf(staged);
+}
+
+async function suppliesScript(client: Session["client"]): Promise<boolean> {
+  const format = (await client.call("GET /v1/version")).formats?.inForce ?? 0;
+  return supports({ format }, "supplied-compose-script");
 }
 
 const deploymentOf = (units: readonly UnitView[]): Pick<ProjectFiles, "deployed" | "members"> => ({

@@ -19,7 +19,7 @@ import { type Conversion, convertProject } from "../decisions/compose/convert.ts
 import type { Finding } from "../decisions/compose/findings.ts";
 import type { Entry, ProjectFiles } from "../decisions/compose/load.ts";
 import type { Archive } from "../decisions/compose/storage.ts";
-import { composeScript } from "../scripts/compose.ts";
+import { composeScript, placeholderScript } from "../scripts/compose.ts";
 import { isStateDirectory } from "./cluster-keys.ts";
 import { ENTRIES_MAX, findPrivateFiles, findResolver } from "./compose-search.ts";
 
@@ -76,7 +76,7 @@ export function convertIn(
   cluster: Pick<
     ProjectFiles,
     "imageVolumes" | "pulledImages" | "deployed" | "members" | "isRerendering" | "survey"
-  > = {},
+  > & { readonly suppliesScript?: boolean } = {},
 ): Conversion {
   const label = (path: string): string => pathIn(directory, path);
   const checked = <T>(path: string, read: (path: string) => T): T => {
@@ -92,7 +92,7 @@ export function convertIn(
     read: (path, bytesMax) => checked(path, (found) => readBytes(found, bytesMax)),
     privateFiles: (path, excluded) => checked(path, (found) => findPrivateFiles(found, excluded.map(label))),
   };
-  return convertProject(file, files, composeScript());
+  return convertProject(file, files, cluster.suppliesScript ? placeholderScript() : composeScript());
 }
 
 /** @throws FlotillaError `compose-invalid` with all findings, if one of them is of these kinds */

@@ -2,7 +2,7 @@
 
 import { contextOf, valuesOf } from "../../../core/unit/parse-context.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import { withoutMembership } from "../options/compose.ts";
+import { recordedGeneration } from "../options/compose.ts";
 
 export interface PortRange {
   /** Undefined: all addresses of the machine. */
@@ -50,7 +50,7 @@ export function firewallSettings(units: readonly Unit[], machines: readonly stri
   const privatePorts = units.flatMap((unit) => privatePortOf(unit) ?? []);
   const portsOf = (isEarlier: boolean): PortRange[] =>
     units
-      .filter(({ text }) => (withoutMembership(text) === text) === isEarlier)
+      .filter(({ text }) => (recordedGeneration(text) === 1) === isEarlier)
       .flatMap(rangesOf)
       .filter((range) => !isLoopback(range));
   return {

@@ -8,7 +8,7 @@ import type { View } from "../../../core/schedule/view.ts";
 import { dropInMode, wholeText } from "../../../core/unit/attachment.ts";
 import { parseWithDropIns } from "../../../core/unit/file.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import { shellScript } from "../../../util/shell-script.ts";
+import { scriptVersion, shellScript } from "../../../util/shell-script.ts";
 
 /** The names that Podman and Docker give their bridges. bash reads this expression too. */
 export const containerBridge = /^((cni-)?podman[0-9]+|docker0|br-[0-9a-f]{12})$/;
@@ -17,8 +17,6 @@ export const containerBridge = /^((cni-)?podman[0-9]+|docker0|br-[0-9a-f]{12})$/
 const DROP_IN = "zy-flotilla-bridges.conf";
 const SCRIPT = "flotilla-bridges.sh";
 const WATCHER = "flotilla-bridges.service";
-/** Raise it when the files change, so that they are installed again. */
-const VERSION = 1;
 
 /** The text of a file on a machine, without the subnets that the machine itself has appended. */
 export const withoutSubnets = (path: string, text: string): string =>
@@ -72,6 +70,6 @@ export function withBridges({ state, catalog }: View, record: UnitRecord, machin
       { kind: "file", name: SCRIPT, text: script, mode: 0o600, isSecret: false },
       { kind: "drop-in", name: DROP_IN, text: dropIn, mode: dropInMode, isSecret: false },
     ],
-    filesVersion: (record.filesVersion ?? 0) + VERSION,
+    filesVersion: (record.filesVersion ?? 0) + scriptVersion(script + dropIn),
   };
 }

@@ -23,6 +23,7 @@ expect_dns() {
 # recall_addresses NETWORK... gives a container the addresses that it had before a restart, as Docker usually does. Podman would take
 # the next ones, and a proxy such as nginx resolves a name only once. An address may have been taken, so it is tried three times.
 recall_addresses() {
+  expect_dns
   index=0
   for network; do
     note=${RUNTIME_DIRECTORY%/*}/@$network/${RUNTIME_DIRECTORY##*/} address='' tries=0
@@ -134,10 +135,14 @@ empty_volume() {
 # other_volumes --image=IMAGE DIRECTORY MOUNTED... keeps each VOLUME of the image that has no mount below DIRECTORY, because Podman
 # would remove it with the container. DIRECTORY is - for replicas. The options for Podman go into an environment file.
 other_volumes() {
-  fetch "${1#--image=}"
-  # shellcheck disable=SC2016 # a Go template
-  podman image inspect --format '{{range $path, $_ := .Config.Volumes}}{{println $path}}{{end}}' "${1#--image=}" \
-    >"$RUNTIME_DIRECTORY/@declared"
+  # The leader supplies this list for a pinned image.
+  list=${0%/*}/${1#--image=sha256:}.volumes
+  if [ ! -e "$list" ]; then
+    list=$RUNTIME_DIRECTORY/@declared
+    fetch "${1#--image=}"
+    # shellcheck disable=SC2016 # a Go template
+    podman image inspect --format '{{range $path, $_ := .Config.Volumes}}{{println $path}}{{end}}' "${1#--image=}" >"$list"
+  fi
   option=$1 below=$2 options=''
   shift 2
   while IFS= read -r declared <&8; do
@@ -152,7 +157,7 @@ other_volumes() {
     kept=$below/$(printf %s "${target#/}" | sed 's/[+,]/,&/g; s|/|+|g')
     (volume "$kept" "$option" "$target")
     options="$options --volume=$kept:$target:z"
-  done 8<"$RUNTIME_DIRECTORY/@declared"
+  done 8<"$list"
   echo "OTHER_VOLUMES=${options# }" >"$RUNTIME_DIRECTORY/@volumes"
 }
 

@@ -1,3 +1,4 @@
+import { isReleasedComposeScript } from "../../../compat/released-programs.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 
 const parts = [
@@ -10,6 +11,15 @@ const parts = [
   "features/containers/scripts/compose.sh",
 ] as const;
 
-/** The script that prepares the containers of a Compose project: today's, or that in the archived files of a release. */
-export const composeScript = (release?: Readonly<Record<string, string>>): string =>
-  parts.map((path) => (release ? (release[`src/${path}`] ?? "") : shellScript(path))).join("");
+let script: string | undefined;
+
+/** The script that prepares the containers of a Compose project. */
+export const composeScript = (): string => (script ??= parts.map((path) => shellScript(path)).join(""));
+
+/** What a cluster stores instead of the script. Its text must never change. */
+export const placeholderScript = (): string =>
+  shellScript("features/containers/scripts/compose-placeholder.sh");
+
+/** Whether this is the script of some release, or the placeholder, as opposed to one that the user has edited. */
+export const isShippedScript = (text: string): boolean =>
+  text === placeholderScript() || text === composeScript() || isReleasedComposeScript(text);

@@ -2,13 +2,11 @@ import type { UnitRecord } from "../../../core/cluster/state.ts";
 import { filesDirectory } from "../../../core/lease/paths.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { dropInMode } from "../../../core/unit/attachment.ts";
-import { shellScript } from "../../../util/shell-script.ts";
+import { scriptVersion, shellScript } from "../../../util/shell-script.ts";
 import { isContainer } from "../options.ts";
 
 const DROP_IN = "zy-flotilla-pruned.conf";
 const SCRIPT = "flotilla-pruned.sh";
-/** Raise it when the files change, so that they are installed again. */
-const VERSION = 1;
 /** Specifiers and variables would have other values in the container's unit. */
 const creation = /^ExecStart=(\S+ (?:network|volume) create --ignore (?:[^%$\n]|%%|\$\$)+)$/m;
 /** The value of such a label is a secret of the network's unit. A network without it is better than none. */
@@ -44,6 +42,6 @@ export function withPruneRecovery({ state, catalog }: View, record: UnitRecord):
         isSecret: false,
       },
     ],
-    filesVersion: [record, ...creators].reduce((sum, one) => sum + (one.filesVersion ?? 0), VERSION),
+    filesVersion: (record.filesVersion ?? 0) + scriptVersion(script + steps.join("")),
   };
 }

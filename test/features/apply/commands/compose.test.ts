@@ -2,11 +2,12 @@ import { execFileSync } from "node:child_process";
 import { chmodSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
-import { readReleases } from "../../../../src/compat/released-templates.ts";
 import { convertIn } from "../../../../src/features/containers/commands/compose-files.ts";
 import { withoutMembership } from "../../../../src/features/containers/options/compose.ts";
-import { composeScript } from "../../../../src/features/containers/scripts/compose.ts";
+import { placeholderScript } from "../../../../src/features/containers/scripts/compose.ts";
 import { workspaceSuite } from "../../../cli/workspace.ts";
+import { releasedComposeScript } from "../../../released/compose-script.ts";
+import { latest } from "../../../released/release.ts";
 import { fakeGenerator } from "./generator.ts";
 
 const test = workspaceSuite("apply a Compose directory");
@@ -178,7 +179,7 @@ test("a mounted directory is not searched for units, and its archive depends onl
 });
 
 test("a container keeps the script of an earlier release until it changes", async ({ write, run, units }) => {
-  const [earlier] = (await readReleases()).map(composeScript).filter(Boolean);
+  const earlier = releasedComposeScript(latest);
   const scriptOf = (service: string) =>
     units.get(`shop-${service}.service`).files.find(({ name }) => name === "shop.prepare.sh").text;
   const release = (db: number, scale: number) =>
@@ -194,9 +195,14 @@ test("a container keeps the script of an earlier release until it changes", asyn
   assert.equal(units, before);
   release(2, 3);
   await run(0, "apply shop");
-  assert.equal(["web", "job@1", "job@3", "db"].map(scriptOf), [earlier, earlier, earlier, composeScript()]);
+  assert.equal(["web", "job@1", "job@3", "db"].map(scriptOf), [
+    earlier,
+    earlier,
+    earlier,
+    placeholderScript(),
+  ]);
   await run(0, "apply shop --rerender");
-  assert.is(scriptOf("web"), composeScript());
+  assert.is(scriptOf("web"), placeholderScript());
 });
 
 /** The files of a project whose units release 0.6.0 has deployed, without its script and the fields that name it. */
@@ -237,7 +243,7 @@ test("a project that 0.6.0 deployed is recognized, and does not restart", async 
   jobs(2);
   await run(0, "render shop/compose.yaml -o former");
   for (const [name, text] of earlierFiles(place("shop"))) write({ [`former/${name}`]: text });
-  write({ "former/shop.prepare.sh": (await readReleases()).map(composeScript).find(Boolean) });
+  write({ "former/shop.prepare.sh": releasedComposeScript() });
   await run(0, "apply former");
   const before = structuredClone(units);
   for (const command of ["apply shop", "apply former"]) await run(0, command);

@@ -13,10 +13,10 @@ import { tmpdir } from "node:os";
 import { dirname } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { readReleases } from "../../../../src/compat/released-templates.ts";
 import type { UnitRecord } from "../../../../src/core/cluster/state.ts";
 import { composeScript } from "../../../../src/features/containers/scripts/compose.ts";
-import { withCurrentWait } from "../../../../src/features/containers/scripts/earlier-waits.ts";
+import { withSuppliedScript } from "../../../../src/features/containers/scripts/supplied-script.ts";
+import { releasedComposeScript } from "../../../released/compose-script.ts";
 
 const top = realpathSync(mkdtempSync(`${tmpdir()}/flotilla-`));
 test.after(() => rmSync(top, { recursive: true }));
@@ -157,8 +157,8 @@ test("a stop during the last step of a start stops the container", () => {
   assert.match(call("note_addresses", "web"), /stop --ignore web$/);
 });
 
-test("the leader replaces the wait of release 0.6.0", async () => {
-  const text = (await readReleases()).map(composeScript).find(Boolean);
+test("the leader replaces the wait of release 0.6.0", () => {
+  const text = releasedComposeScript();
   const record = {
     text: "ExecStartPost=sh x await_health db 0\nTimeoutStartSec=2h\n",
     files: [{ name: "shop.prepare.sh", text }],
@@ -173,8 +173,8 @@ test("the leader replaces the wait of release 0.6.0", async () => {
     return spawnSync("sh", ["-c", files![0]!.text, "sh", "await_health", "db", "0", `${top}/pause`], { env })
       .status;
   };
-  assert.equal([record, withCurrentWait(record)].map(statusOf), [1, 0]);
-  assert.match(withCurrentWait(record).text, "TimeoutStartSec=infinity");
+  assert.equal([record, withSuppliedScript(record, undefined)].map(statusOf), [1, 0]);
+  assert.match(withSuppliedScript(record, undefined).text, "TimeoutStartSec=infinity");
 });
 
 test("the subpath of a volume may be a file, but not a link", () => {

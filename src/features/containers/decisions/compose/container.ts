@@ -86,7 +86,7 @@ export function convertService(around: Surroundings, name: string, service: Valu
   writeRoutes(unit, project, service, ports);
   warnOfProxySettings(project, service, environment, ports);
   const mounts = around.mounts.get(name) ?? [];
-  if (networks.length > 0) unit.run("ExecStartPre", "expect_dns");
+  if (networks.length > 0 && unit.generation < 3) unit.run("ExecStartPre", "expect_dns");
   const isReplicated = replicas !== undefined;
   const storage = writeStorage({ project, unit, name, service, image, writable, isReplicated }, mounts);
   writeSettings(unit, service);

@@ -51,8 +51,21 @@ const limits: readonly Setting[] = [
   ["pids", "PidsLimit", "pids-limit", forms.number],
 ];
 
+/** The machine decides whether they apply, because its kernel may have no memory controller. */
+function writeMemoryOptions(unit: UnitWriter, options: readonly string[]): void {
+  if (options.length === 0) return;
+  unit.run("ExecStartPre", "memory_options", ...options);
+  unit.add("Service", "EnvironmentFile", "-%t/flotilla-compose/%N/@memory");
+  unit.add("Container", "PodmanArgs", "$MEMORY_OPTIONS");
+}
+
 export function writeSettings(unit: UnitWriter, service: Value): void {
-  for (const [key, quadlet, flag, form] of singles) unit.option(quadlet, flag, service.get(key).text(form));
+  const memoryOptions: string[] = [];
+  const set = (key: string | undefined, flag: string, value: string | undefined): void => {
+    if (unit.generation < 3 || !flag.startsWith("memory")) unit.option(key, flag, value);
+    else if (value !== undefined) memoryOptions.push(`--${flag}=${value}`);
+  };
+  for (const [key, quadlet, flag, form] of singles) set(quadlet, flag, service.get(key).text(form));
   for (const [key, quadlet, flag, form] of lists)
     for (const item of service.get(key).oneOrMore())
       unit.option(
@@ -75,9 +88,10 @@ export function writeSettings(unit: UnitWriter, service: Value): void {
   const resources = service.get("deploy").check("service.deploy").get("resources");
   const given = resources.check("service.deploy.resources").get("limits");
   given.check("service.deploy.resources.limits");
-  for (const [key, quadlet, flag, form] of limits) unit.option(quadlet, flag, given.get(key).text(form));
+  for (const [key, quadlet, flag, form] of limits) set(quadlet, flag, given.get(key).text(form));
   const reserved = resources.get("reservations").check("service.deploy.resources.reservations");
-  unit.option(undefined, "memory-reservation", reserved.get("memory").text(forms.size));
+  set(undefined, "memory-reservation", reserved.get("memory").text(forms.size));
+  writeMemoryOptions(unit, memoryOptions);
 
   writePairs(unit, "Label", service.get("labels"));
   writePairs(unit, "Annotation", service.get("annotations"));

@@ -140,7 +140,11 @@ class StorageWriter {
     source: string,
     { target, isReadOnly, options }: Pick<Mount, "target" | "isReadOnly" | "options">,
   ): void {
-    const all = [...(isReadOnly ? ["ro"] : []), ...options].join(",");
+    // An SELinux label on a path of the user could lock other services out.
+    const isOwn = source.startsWith(runtime) || source.startsWith(dataDirectoryOf(""));
+    const needsLabel =
+      this.#context.unit.generation >= 3 && isOwn && !options.some((one) => /^z$/i.test(one));
+    const all = [...(isReadOnly ? ["ro"] : []), ...options, ...(needsLabel ? ["z"] : [])].join(",");
     // Quadlet repeats an absolute source in RequiresMountsFor=, unquoted.
     const key = /[\s"'\\]/.test(source) ? undefined : "Volume";
     this.#context.unit.expandedOption(key, "volume", `${source}:${literal(target)}${all && `:${all}`}`);

@@ -93,12 +93,12 @@ test("a relative mount is data if a container can write to it, and otherwise shi
     "a.conf": "",
   });
   assert.equal(values("shop-web.container", "Volume"), [
-    `${data}/directories/new:/new`,
-    `${data}/directories/new/public:/public:ro`,
-    `${data}/directories/full:/full`,
-    "%t/flotilla-compose/%N/@files/site:/site:ro",
-    "/var/lib/flotilla-compose/shop/directories/a.conf:/a.conf",
-    `${data}/anonymous/web/cache:/cache`,
+    `${data}/directories/new:/new:z`,
+    `${data}/directories/new/public:/public:ro,z`,
+    `${data}/directories/full:/full:z`,
+    "%t/flotilla-compose/%N/@files/site:/site:ro,z",
+    "/var/lib/flotilla-compose/shop/directories/a.conf:/a.conf:z",
+    `${data}/anonymous/web/cache:/cache:z`,
   ]);
   assert.equal(
     archives.flatMap(({ members }) => members.map(({ path }) => path)),
@@ -111,7 +111,13 @@ test("volumes_from shares anonymous volumes too", () => {
   const { values } = convert({
     "compose.yaml": `${web("volumes: [/site]")}  proxy: { image: a, volumes_from: ['web:ro'] }`,
   });
-  assert.equal(values("shop-proxy.container", "Volume"), [`${data}/anonymous/web/site:/site:ro`]);
+  assert.equal(values("shop-proxy.container", "Volume"), [`${data}/anonymous/web/site:/site:ro,z`]);
+});
+
+test("the machine decides on memory limits", () => {
+  const { text, values } = convert({ "compose.yaml": web("mem_limit: 1g", "memswap_limit: 2g", "cpus: 1") });
+  assert.match(text("shop-web.container"), " memory_options --memory=1g --memory-swap=2g\n");
+  assert.equal(values("shop-web.container", "PodmanArgs"), ["$OTHER_VOLUMES", "--cpus=1", "$MEMORY_OPTIONS"]);
 });
 
 test("missing files are told apart from errors", () => {
@@ -295,13 +301,13 @@ const withImageVolume = (lines: string[], rest = "") =>
   convert({ "compose.yaml": web(...lines) + rest }, {}, { "shop-web": ["/var/db"] });
 
 test("a VOLUME of the image is in the dataset, unless the file mounts something there", () => {
-  const kept = `${data}/anonymous/web/var+db:/var/db`;
+  const kept = `${data}/anonymous/web/var+db:/var/db:z`;
   const { values, reports } = withImageVolume([], "  copy: { image: a, volumes_from: [web] }");
   assert.equal([reports, values("shop.service", "Data")], [[], [data]]);
   for (const name of ["web", "copy"]) assert.equal(values(`shop-${name}.container`, "Volume"), [kept]);
   const volumesOf = (line: string) => withImageVolume([line]).values("shop-web.container", "Volume");
-  assert.equal(volumesOf("volumes: [./db:/var/db/]"), [`${data}/directories/db:/var/db`]);
-  assert.equal(volumesOf("volumes: [./var:/var]"), [`${data}/directories/var:/var`, kept]);
+  assert.equal(volumesOf("volumes: [./db:/var/db/]"), [`${data}/directories/db:/var/db:z`]);
+  assert.equal(volumesOf("volumes: [./var:/var]"), [`${data}/directories/var:/var:z`, kept]);
   assert.equal(volumesOf('tmpfs: "/var/db/:size=1m"'), []);
 });
 

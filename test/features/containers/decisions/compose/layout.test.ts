@@ -59,7 +59,7 @@ test("empty paths, writable files and external volumes join the dataset", () => 
     "paths/e:/e",
   ];
   assert.equal(binds(project), [
-    ...replicated.map((one) => `${dataset}/${one}`),
+    ...replicated.map((one) => `${dataset}/${one}${one.endsWith(":ro") ? "," : ":"}z`),
     "/srv/r:/r:ro",
     "/run/x:/x",
   ]);
@@ -118,7 +118,7 @@ test("the originals of an import do not block a project whose volume is not moun
     `${declare("/a: replicated")}volumes: { v: { external: true } }`,
     survey,
   );
-  assert.equal(binds(project), [`${dataset}/paths/a:/a`, `${dataset}/volumes/v:/v`]);
+  assert.equal(binds(project), [`${dataset}/paths/a:/a:z`, `${dataset}/volumes/v:/v:z`]);
   assert.equal(
     project.reports.map((report) => /^warning .*only if they were imported/.test(report)),
     [true, true],
@@ -133,7 +133,7 @@ test("a project keeps its layout, whatever the machines have later", () => {
   const second = apply(volumes, more, surveyOf(on("m1", "/a b%")), unitsOf(first));
   assert.equal([second.files, second.questions], [first.files, []]);
   const afterDestroy = apply("/a:/a", "", surveyOf(on("m1", "/a"), on("m2", `${dataset}/paths/a`)));
-  assert.equal(binds(afterDestroy), [`${dataset}/paths/a:/a`]);
+  assert.equal(binds(afterDestroy), [`${dataset}/paths/a:/a:z`]);
 });
 
 test("a project of release 0.6.0 keeps its mounts, and gains no line", () => {
@@ -158,10 +158,10 @@ test("a later project uses the volumes and paths of an earlier one", () => {
     shop,
   );
   assert.equal(binds(other), [
-    `${dataset}/volumes/media:/m`,
-    `${dataset}/volumes/d:/d`,
-    `${dataset}/paths/a/b:/b:ro`,
-    "/var/lib/flotilla-compose/other/volumes/d:/own",
+    `${dataset}/volumes/media:/m:z`,
+    `${dataset}/volumes/d:/d:z`,
+    `${dataset}/paths/a/b:/b:ro,z`,
+    "/var/lib/flotilla-compose/other/volumes/d:/own:z",
   ]);
   assert.ok(other.values("other-web.container", "Requires").includes("shop.service"));
   assert.equal(apply("", "", surveyOf(), unitsOf(other)).values("shop.service", "Data"), [dataset]);

@@ -25,10 +25,10 @@ const options: readonly (readonly [given: string, line: string, warning?: string
   ["devices: [{ source: /dev/a, target: /dev/b, permissions: r }]", "AddDevice=/dev/a:/dev/b:r"],
   ["runtime: nvidia", "library/nginx", "nvidia.com/gpu=all"],
   ["deploy: { resources: { reservations: { devices: [{ count: 1 }] } } }", "library/nginx", "under devices"],
-  ["volumes: [v:/v]\nvolumes: { v: { driver_opts: { o: bind, device: $PWD/v } } }", "directories/v:/v"],
+  ["volumes: [v:/v]\nvolumes: { v: { driver_opts: { o: bind, device: $PWD/v } } }", "directories/v:/v:z"],
   [
     "volumes: [{ type: volume, source: v, target: /v, volume: { subpath: a } }]\nvolumes: { v: }",
-    "volumes/v/a:/v",
+    "volumes/v/a:/v:z",
   ],
   ['extra_hosts: ["a.test: 192.0.2.1"]', "AddHost=a.test:192.0.2.1"],
   ["deploy: { update_config: { failure_action: pause } }", "AutoRollback=no"],
@@ -42,7 +42,7 @@ const options: readonly (readonly [given: string, line: string, warning?: string
   ["deploy: { restart_policy: { condition: any }, placement: {} }", "Restart=always", "use metadata"],
   ["volumes: [{ type: tmpfs, target: /t, tmpfs: { mode: 1023 } }]", "Tmpfs=/t:mode=01777"],
   ["volumes: [{ type: tmpfs, target: /t, tmpfs: { mode: 1777 } }]", "Tmpfs=/t:mode=1777", "write 01777"],
-  ["volumes: [./a.net:/www/a.net]", "directories/a.net:/www/a.net"],
+  ["volumes: [./a.net:/www/a.net]", "directories/a.net:/www/a.net:z"],
   ["volumes: [/srv/a.net:/www/a.net]", "directory /srv/a.net", "x-flotilla.paths"],
   [
     "post_start: [{ command: warm up, user: root, environment: [A=1] }]",
@@ -100,7 +100,7 @@ test("included and extended files have their own directories and variables", () 
     },
   );
   assert.is(text("shop-db.env") + text("shop-web.env"), "A=outer\nB=inner\nC=lib\n");
-  assert.match(text("shop-db.container"), /directories\/db\/data:\/d\n.*directories\/up:\/u\n/s);
+  assert.match(text("shop-db.container"), /directories\/db\/data:\/d:z\n.*directories\/up:\/u:z\n/s);
   assert.is(builds[0]?.context, "db");
 });
 
@@ -139,7 +139,7 @@ test("COMPOSE_FILE in a subdirectory reads its files there, and keeps the layout
     top: "B=1",
   });
   assert.is(text("shop-web.env"), "A=live\nB=1\n");
-  assert.match(text(unit), "/shop/directories/data:/d\n");
+  assert.match(text(unit), "/shop/directories/data:/d:z\n");
   assert.is(archives[0]?.members[0]?.path, "live/site");
   assert.match(warnings, "in place of live/top");
 });

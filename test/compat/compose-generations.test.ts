@@ -1,21 +1,19 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import type { UnitRecord } from "../../../../src/core/cluster/state.ts";
-import { composeScript } from "../../../../src/features/containers/scripts/compose.ts";
-import { withKernelSupport } from "../../../../src/features/containers/scripts/kernel.ts";
+import { upgradeComposeUnit } from "../../src/compat/compose-generations.ts";
 
 const data = "/var/lib/flotilla-compose/shop/volumes";
 const step = "ExecStartPre=/bin/sh %t/flotilla-files/%n/shop.prepare.sh";
 
 /** The installed lines in place of the container's ExecStart=. */
-function installed(words: string, podmanArgs: readonly string[] = [], script = composeScript()): string {
+function installed(
+  words: string,
+  podmanArgs: readonly string[] = [],
+  mark = "X-ComposeProject=shop",
+): string {
   const source = podmanArgs.map((one) => `PodmanArgs=${one}\n`).join("");
-  const head = `[X-Container]\n${source}[Service]\n${step} other_volumes --image=web -\n`;
-  const record: Pick<UnitRecord, "text" | "files"> = {
-    text: `${head}ExecStart=podman run ${words}`,
-    files: [{ kind: "file", name: "shop.prepare.sh", text: script, mode: 0o600, isSecret: false }],
-  };
-  return withKernelSupport(record as UnitRecord).text.slice(head.length);
+  const head = `[Unit]\n${mark}\n[X-Container]\n${source}[Service]\n${step} other_volumes --image=web -\n`;
+  return upgradeComposeUnit(`${head}ExecStart=podman run ${words}`, true).slice(head.length);
 }
 
 test("only mounts of Flotilla's own paths get a shared SELinux label", () => {
@@ -43,9 +41,9 @@ test("the machine decides on memory limits, and the container keeps its argument
   ]);
 });
 
-test("a unit with an earlier script stays as it is", () => {
+test("a unit of the current generation stays as it is", () => {
   const words = `-v ${data}/db:/db --memory=1g web`;
-  assert.is(installed(words, ["--memory=1g"], '"$@"\n'), `ExecStart=podman run ${words}`);
+  assert.is(installed(words, ["--memory=1g"], "X-ComposeGeneration=3"), `ExecStart=podman run ${words}`);
 });
 
 test.run();

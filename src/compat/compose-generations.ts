@@ -1,17 +1,34 @@
-import type { UnitRecord } from "../../../core/cluster/state.ts";
-import { dataDirectoryOf } from "../options/compose.ts";
+// Compose containers of earlier generations lack lines that the conversion writes today. They get them on the machines, because a
+// new definition would restart them.
+
+import { dataDirectoryOf, recordedGeneration } from "../features/containers/options/compose.ts";
 
 const RUNTIME = "%t/flotilla-compose/";
 const WORD = /"(?:\\.|[^"\\])*"|\S+/g;
 
-/**
- * Adapts a Compose container to kernels with SELinux, or without a memory controller. The result is not stored, so a Compose file
- * converts as it did before. A unit with the script of release 0.6.0 stays as it is.
- */
-export function withKernelSupport(record: UnitRecord): UnitRecord {
-  const { text, files = [] } = record;
+/** The text to install for a container. A user's edit of the first generation's script lacks the functions for the new lines. */
+export function upgradeComposeUnit(text: string, hasCurrentScript: boolean): string {
+  const generation = recordedGeneration(text);
+  if (generation === 1 && hasCurrentScript) return withKernelSupport(withUnlimitedWait(text));
+  return generation === 2 ? withKernelSupport(text) : text;
+}
+
+/** Generation 1 killed a container that was slow to become healthy. */
+function withUnlimitedWait(text: string): string {
+  if (!text.includes(" await_health ")) return text;
+  const unlimited = text.replace("\nTimeoutStartSec=2h\n", "\nTimeoutStartSec=infinity\n");
+  if (text.includes("--health-cmd")) return unlimited;
+  // The podman.sh that 0.6.0 installed does not restore the HEALTHCHECK of an image that was pulled in OCI format.
+  return unlimited.replace(
+    /^ExecStartPre=\S+ (\S+)\/podman\.sh load\n/m,
+    "$&ExecStartPre=-podman pull --quiet dir:$1\n",
+  );
+}
+
+/** Adapts a container to kernels with SELinux, or without a memory controller. */
+function withKernelSupport(text: string): string {
   const step = /^(ExecStartPre=\S+ \S+\.prepare\.sh) other_volumes /m.exec(text)?.[1];
-  if (step === undefined || !files.some((file) => file.text.includes("\nmemory_options() {"))) return record;
+  if (step === undefined) return text;
   const limits = text.match(/(?<=^PodmanArgs=)--memory(-reservation|-swap)?=\S+$/gm) ?? [];
   const adapt = (line: string): string => {
     const words = (line.match(WORD) ?? []).map((word, index, all) => withLabel(word, all[index - 1]));
@@ -22,7 +39,7 @@ export function withKernelSupport(record: UnitRecord): UnitRecord {
     kept.splice(Math.min(...positions), 0, "$MEMORY_OPTIONS");
     return `${step} memory_options ${limits.join(" ")}\nEnvironmentFile=-${RUNTIME}%N/@memory\n${kept.join(" ")}`;
   };
-  return { ...record, text: text.replace(/^ExecStart=.*/m, adapt) };
+  return text.replace(/^ExecStart=.*/m, adapt);
 }
 
 /** Lets Podman label a mount of Flotilla's own files for containers. Labeling a path of the user could lock other services out. */

@@ -1,0 +1,30 @@
+import { upgradeComposeUnit } from "../../../compat/compose-generations.ts";
+import type { UnitRecord } from "../../../core/cluster/state.ts";
+import type { Attachment } from "../../../core/unit/attachment.ts";
+import { scriptVersion } from "../../../util/shell-script.ts";
+import type { Image } from "../options.ts";
+import { composeScript, isShippedScript } from "./compose.ts";
+
+/**
+ * Gives a Compose container the current script, unless the user has edited the stored one. The result is not stored, so an upgrade
+ * restarts nothing. The script's functions must therefore accept the arguments of every generation.
+ */
+export function withSuppliedScript(record: UnitRecord, image: Image | undefined): UnitRecord {
+  const { files = [], filesVersion = 0 } = record;
+  const stored = files.find(({ name }) => name.endsWith(".prepare.sh"));
+  if (!stored) return record;
+  const isShipped = isShippedScript(stored.text);
+  const text = upgradeComposeUnit(record.text, isShipped);
+  if (!isShipped) return { ...record, text };
+
+  const supplied: Attachment[] = [{ ...stored, text: composeScript() }];
+  // This saves other_volumes a call of Podman.
+  if (image)
+    supplied.push({ ...stored, name: `${image.id}.volumes`, text: `${image.volumes?.join("\n") ?? ""}\n` });
+  return {
+    ...record,
+    text,
+    files: [...files.filter((file) => file !== stored), ...supplied],
+    filesVersion: filesVersion + scriptVersion(supplied.map((file) => file.text).join()),
+  };
+}
