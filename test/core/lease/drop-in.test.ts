@@ -75,7 +75,10 @@ test("an exclusive Quadlet service removes a fenced container before it starts",
   const removal = "-/usr/bin/podman rm -v -f -i --cidfile=%t/%N.cid";
   const text = `[Service]\nExecStopPost=${removal}\n`;
   const unit = { name: "web.service", text, isExclusive: true };
-  assert.match(dropIn({ ...unit, text: `[X-Container]\n${text}` }), `ExecStartPre=${removal}\n`);
+  assert.match(
+    dropIn({ ...unit, text: `[X-Container]\n${text}` }),
+    `ExecStartPre=-/bin/sh -c '[ ! -e "$$0" ] || exec "$$@"' %t/%N.cid ${removal.slice(1)}\n`,
+  );
   assert.not.match(dropIn(unit), "ExecStartPre");
 });
 

@@ -16,6 +16,7 @@ await_health() {
     fail "$1 has exited before it was healthy"
   [ -n "$limit" ] || fail "$1 has no health check, but another service waits for service_healthy: add healthcheck to the service"
   [ "$limit" != 0 ] || limit=30
+  failures=0
   # In the background, a check does not delay the trap.
   until check_container "$1" $((${limit%.*} + 2)) & wait $!; do
     # Podman can also fail because the check was slow, or because a snapshot has paused the container.
@@ -25,7 +26,7 @@ await_health() {
       said=$(podman container inspect --format '{{range .State.Health.Log}}{{println .Output}}{{end}}' "$1" | grep . | tail -n 1)
       echo "$1 is not healthy after $2 s, and keeps running${said:+; its check said: $said}" >&2
     fi
-    sleep 1
+    if [ $((failures += 1)) -le 10 ]; then sleep 0.25; else sleep 1; fi
     # The leader pauses the checks while it measures whether a late release is working. It renews the file meanwhile.
     while [ -e "$RUNTIME_DIRECTORY/@paused" ] && [ -n "$(find "$RUNTIME_DIRECTORY/@paused" -newermt '-20 seconds')" ]; do sleep 1; done
   done

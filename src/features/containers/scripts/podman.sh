@@ -8,13 +8,20 @@ id=${id##*/}
 tag=@REPOSITORY@:$id
 marker=${directory%/*}/.loading
 
+# Reading the index of the default storage is much faster than starting Podman.
+has_image() {
+  [ ! -e "${CONTAINERS_STORAGE_CONF:-/etc/containers/storage.conf}" ] &&
+    grep -qsF "\"id\":\"$id\"" /var/lib/containers/storage/overlay-images/images.json && return
+  podman image exists "sha256:$id"
+}
+
 # Podman syncs its records, but not the files of the layers. After a power cut it would use damaged layers, even for a new load.
 load() {
   if [ -e "$marker" ]; then
     # Layers can be removed only with an image.
     podman pull --quiet "dir:$directory"
     podman rmi --no-prune "sha256:$id"
-  elif podman image exists "sha256:$id"; then
+  elif has_image; then
     # Podman reads a HEALTHCHECK only with our manifest, and a pull of an OCI image replaces that.
     if grep -qs '"Healthcheck"' "$directory/$id" && [ "$(podman image inspect --format '{{json .HealthCheck}}' "sha256:$id")" = null ]; then
       podman pull --quiet "dir:$directory"
