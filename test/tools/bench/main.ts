@@ -10,6 +10,7 @@ import { artifact } from "./artifact.ts";
 import type { Bench } from "./bench.ts";
 import { blips } from "./blips.ts";
 import { changes } from "./changes.ts";
+import { compose } from "./compose.ts";
 import { copies, copiesParts } from "./copies.ts";
 import { dataset } from "./dataset.ts";
 import { drbdMemory } from "./drbd-memory.ts";
@@ -44,6 +45,7 @@ const benches: Readonly<Record<string, Bench>> = {
   copies,
   dataset: inTurn(dataset(1, 10), syncVolume),
   pause,
+  compose,
   postgresql,
   scale,
   start,

@@ -58,6 +58,13 @@ export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
     ["downtime in power cuts", `${field("story 008", "power_cuts")} s`],
     ["writes lost in them", `${field("story 008", "data_loss")} s`],
   ],
+  "bench compose --runs 3": ({ median }) => [
+    ["Measure", "Docker Compose", "Flotilla", "Ratio"],
+    ...["first answer", "start command", "stop command"].map((name) => [
+      name,
+      ...["Docker Compose", "Flotilla", "ratio"].map((column) => median(`${name}: ${column}`)),
+    ]),
+  ],
   "bench postgresql --runs 3": ({ median, spread }) => [
     ["Manager", "Switchover", "Power cut", "Lost commits"],
     ...["Patroni, default", "Patroni, tuned", "Flotilla, fencing=lease", "Flotilla, fencing=standbys"].map(
