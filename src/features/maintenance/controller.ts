@@ -280,11 +280,13 @@ function createReboots(context: Leader): Reboots {
   const perform = async (task: RebootTask): Promise<void> => {
     if (task.do === "propose") return void resultOf(await propose(task.command));
     if (task.do === "hand-over") return context.handOver();
-    if (task.do === "prepare-volumes") return volumes.prepare();
+    // A prepared volume cannot fail over, so the machine is first asked whether it would reboot. An update agent decides that itself.
+    const isDryRun = task.do === "prepare-volumes";
+    if (isDryRun && task.slot.isLock) return volumes.prepare();
     const { machine, bootId } = task.slot;
     const { link } = controllers.get(machine) ?? {};
     if (!link) throw new FlotillaError("machine-away", "the machine is not connected", { at: machine });
-    const refusal = await link.reboot(bootId);
+    const refusal = await link.reboot(bootId, { isDryRun });
     if (refusal?.includes(inhibited)) {
       if (blocked?.slot !== task.slot) blocked = { slot: task.slot, sinceMs: clock.now() };
       // The queue retries a failed task.
@@ -296,6 +298,7 @@ function createReboots(context: Leader): Reboots {
       const reason = `machine ${machine} refused to reboot: ${refusal}`;
       return void resultOf(await propose({ kind: "reboots-stopped", reason }));
     }
+    if (isDryRun) return volumes.prepare();
     sent = task.slot;
     log("notice", "rebooting the machine", { machine });
   };

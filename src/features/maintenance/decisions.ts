@@ -53,8 +53,7 @@ export type RebootTask =
   | { readonly do: "propose"; readonly command: Decision }
   /** Transfers leadership before the leader's own machine reboots. */
   | { readonly do: "hand-over" }
-  | { readonly do: "prepare-volumes" }
-  | { readonly do: "reboot"; readonly slot: RebootSlot };
+  | { readonly do: "prepare-volumes" | "reboot"; readonly slot: RebootSlot };
 
 /** How long a reboot waits for the cluster to become healthy. */
 const HEALTHY_MS_MAX = 120_000;
@@ -121,7 +120,7 @@ function decideWithSlot(now: Situation, facts: RebootFacts, slot: RebootSlot): V
   const wait = awaitCopies(facts, HEALTHY_MS_MAX, machine.id);
   if (wait) return wait;
   const preparation = facts.volumes.preparation();
-  if (preparation === "needed") return { task: { do: "prepare-volumes" } };
+  if (preparation === "needed") return { task: { do: "prepare-volumes", slot } };
   return slot.isLock || preparation === "pending" ? {} : { task: { do: "reboot", slot } };
 }
 

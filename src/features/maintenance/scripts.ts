@@ -35,12 +35,16 @@ const rebootScript = shellScript("features/maintenance/scripts/reboot.sh", {
  * Begins a clean reboot, unless the boot ID has changed. Returns the reason if the machine refuses. Rejects if the
  * connection ends.
  */
-async function reboot(connection: Connection, bootId: string): Promise<string | undefined> {
+async function reboot(
+  connection: Connection,
+  bootId: string,
+  { isDryRun = false }: { readonly isDryRun?: boolean } = {},
+): Promise<string | undefined> {
   const { exitCode, stderr } = await runScript(connection, {
     shell: "sh",
     text: rebootScript,
     name: "reboot",
-    args: [bootId],
+    args: [bootId, isDryRun ? "dry-run" : "reboot"],
   });
   return exitCode === 0 ? undefined : stderr.trim() || `systemctl reboot exited with status ${exitCode}`;
 }

@@ -55,11 +55,10 @@ export function createVolumeReboots(leader: Leader, reconsider: () => void): Vol
       reconsider();
     },
     preparation: () => {
-      if (!prepared()) return volumes().length > 0 ? "needed" : "done";
       const machine = departing();
-      return machine && volumes().some(({ volume, seen }) => dependsOn(volume, seen, machine))
-        ? "pending"
-        : "done";
+      // An update agent may hold its slot for long, so its preparation is not renewed.
+      if (machine === undefined) return volumes().length > 0 && !prepared()?.slot.isLock ? "needed" : "done";
+      return volumes().some(({ volume, seen }) => dependsOn(volume, seen, machine)) ? "pending" : "done";
     },
     regression: (machine) =>
       prepared()?.wasAble || volumes().some(({ volume }) => orderFor(volume, machine))

@@ -134,16 +134,16 @@ export async function connectSimulated(
       askResolver: async () => parseResolver(""),
       dropKeys: async () => 0,
       askForReboot: async () => undefined,
-      reboot: (bootId) =>
+      reboot: (bootId, { isDryRun = false } = {}) =>
         connection.ask({
           what: "reboot",
           by: "systemd",
           run: (boot, answer) => {
-            if (boot.id === bootId) {
+            if (boot.id === bootId && !isDryRun && !machine.rebootRefusal) {
               world.judge.sentDown(at, bootId, as.cluster);
               machine.shutDown("reboot");
             }
-            answer(undefined);
+            answer(machine.rebootRefusal);
           },
         }),
       relayZone: async () => false,

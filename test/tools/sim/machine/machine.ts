@@ -60,6 +60,8 @@ export interface SimulatedMachine {
   slowness: number;
   /** A person sees to it that nobody switches it on. */
   isKeptOff: boolean;
+  /** The answer to a request for a reboot, if it is refused. */
+  rebootRefusal?: string | undefined;
   powerOn(): void;
   powerOff(): void;
   /** In order, as `systemctl poweroff` or `reboot` does it. */

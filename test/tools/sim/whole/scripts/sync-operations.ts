@@ -1,10 +1,11 @@
+import { inhibited } from "../../../../../src/features/maintenance/scripts.ts";
 import { isRollingRebootOn } from "../../../../../src/features/maintenance/state.ts";
 import { MIRRORED } from "../mirrors.ts";
 import { ledger } from "../themes/sync-volumes.ts";
 import { scripted } from "./script.ts";
 import { volumeTools } from "./sync-volumes.ts";
 
-/** A rolling reboot with a slow boot and a slow resynchronization, and reboots into a kernel without DRBD. */
+/** A rolling reboot with an inhibitor lock, a slow boot and a slow resynchronization, and reboots into a kernel without DRBD. */
 const reboots = scripted([ledger], async (tools) => {
   const { world, operators, wait, expect, leader } = tools;
   const { mirrors, judge, clock } = world;
@@ -22,7 +23,12 @@ const reboots = scripted([ledger], async (tools) => {
       judge.object("a planned reboot suspends writes");
     off(machine);
   };
+  secondary.rebootRefusal = inhibited;
   await operators.reboot([secondary, primary], false, clock.now() + 60_000);
+  await wait(20_000);
+  if (record().phase !== "mirrored") judge.object("an inhibited reboot prevents a failover");
+  await wait(70_000);
+  secondary.rebootRefusal = undefined;
   await expect("stuck: the secondary does not reboot", () => !mirrors.devices.has(secondary.id));
   mirrors.failing.add(secondary.id);
   await tools.cutOff(secondary, 90_000);
