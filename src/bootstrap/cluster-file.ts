@@ -10,7 +10,7 @@ import { nameOfAddress } from "../core/cluster/machine-names.ts";
 import { type FenceDevice, fenceDeviceSchema } from "../core/lease/fence-device.ts";
 import { parseHostKey } from "../core/machine/ssh/host-key.ts";
 import { parseFailoverDelay, parseSize } from "../core/unit/values.ts";
-import { pullPolicies } from "../features/containers/state.ts";
+import { pullPolicies, storageMethods } from "../features/containers/state.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { describeFault } from "../util/faults.ts";
 import { readSettings } from "../util/text-file.ts";
@@ -182,6 +182,7 @@ const schema = z
     packages,
     pool: poolSettings.optional(),
     private_network: z.boolean().optional(),
+    storage: z.enum(storageMethods).optional(),
     pull_policy: z.enum(pullPolicies).optional(),
     /** `identity`: the private key of the operator. Without it the agent or the usual files count. */
     ssh: z

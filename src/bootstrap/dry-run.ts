@@ -1,15 +1,16 @@
 import type { MachineView } from "../api/contract/machine.ts";
 import { defaultLease } from "../core/lease/bound.ts";
+import { readDefaultStorage } from "../features/containers/commands/default-storage.ts";
 import { readPullPolicy } from "../features/containers/commands/pull-policy.ts";
 import { DEFAULT_PULL_POLICY } from "../features/containers/state.ts";
 import { clientOf } from "./authority.ts";
 import { isOtherFence, readDevice } from "./cluster-file.ts";
 import {
   type ClusterView,
+  describeDefault,
   describeEnrolment,
   describeFence,
   describeLease,
-  describePullPolicy,
   planEnrolment,
   planLease,
 } from "./enrolment.ts";
@@ -66,7 +67,9 @@ export async function dryRunCluster(
       report.changed(machine.name, describeFence(machine.fence));
   });
   if (file.pull_policy && file.pull_policy !== (view.pullPolicy ?? DEFAULT_PULL_POLICY))
-    report.changed("cluster", describePullPolicy(file.pull_policy));
+    report.changed("cluster", describeDefault("pull_policy", file.pull_policy));
+  if (file.storage && file.storage !== (view.storage ?? "snapshots"))
+    report.changed("cluster", describeDefault("storage", file.storage));
   return view.machines;
 }
 
@@ -85,6 +88,7 @@ async function askCluster(run: Run, { members, credentials }: Assembling): Promi
         members: known.members,
         machines,
         lease,
+        storage: run.file.storage && (await readDefaultStorage(client)),
         pullPolicy: run.file.pull_policy && (await readPullPolicy(client)),
       };
     } catch {

@@ -7,8 +7,9 @@ import { canFence } from "../core/machine/probes/check.ts";
 import { parseHostKey } from "../core/machine/ssh/host-key.ts";
 import { scaleTimeout } from "../core/machine/ssh/lifetime.ts";
 import { nameOf } from "../core/raft/identity.ts";
+import { readDefaultStorage } from "../features/containers/commands/default-storage.ts";
 import { readPullPolicy } from "../features/containers/commands/pull-policy.ts";
-import type { PullPolicy } from "../features/containers/state.ts";
+import type { PullPolicy, StorageMethod } from "../features/containers/state.ts";
 import { sleep } from "../util/clock.ts";
 import { type ClusterFile, readDevice } from "./cluster-file.ts";
 import { forEachMachine, type Run, withoutFailed } from "./run.ts";
@@ -20,6 +21,7 @@ export interface ClusterView {
   readonly members: readonly MemberView[];
   readonly machines: readonly MachineView[];
   readonly lease: LeaseAnswer;
+  readonly storage?: StorageMethod | undefined;
   readonly pullPolicy?: PullPolicy | undefined;
 }
 
@@ -132,34 +134,43 @@ export async function enrolMachines(run: Run, client: Client, sites: readonly Si
     report.changed(name, describeEnrolment(because));
   });
   await setFences(run, client, sites);
-  await setPullPolicy(run, client);
+  await setDefault(run, "pull_policy", run.file.pull_policy, {
+    read: () => readPullPolicy(client),
+    write: (policy) => client.call("POST /v1/pull-policy", { body: { policy } }),
+  });
+  await setDefault(run, "storage", run.file.storage, {
+    read: () => readDefaultStorage(client),
+    write: (storage) => client.call("POST /v1/default-storage", { body: { storage } }),
+  });
   const seen = sites.map(({ machine, facts }) => ({ id: facts.machineId, address: machine.address }));
   const view = { machines, members: (await client.call("GET /v1/members")).members };
   for (const message of strayNotes(run.file, view, seen)) report.warn("cluster", { message });
 }
 
-export const describePullPolicy = (policy: PullPolicy): string => `set pull_policy to ${policy}`;
+export const describeDefault = (key: string, value: string): string => `set ${key} to ${value}`;
 
-async function setPullPolicy(
-  { file: { pull_policy: policy }, report, clock, signal }: Run,
-  client: Client,
+async function setDefault<T extends string>(
+  { report, clock, signal }: Run,
+  key: string,
+  value: T | undefined,
+  { read, write }: { read(): Promise<T | undefined>; write(value: T): Promise<unknown> },
 ): Promise<void> {
-  if (policy === undefined) return;
-  let present = await readPullPolicy(client);
+  if (value === undefined) return;
+  let present = await read();
   // The members raise the storage format shortly after the last one has started.
   for (const endMs = clock.now() + readyLimitMs; present === undefined && clock.now() < endMs; ) {
     signal.throwIfAborted();
     await sleep(clock, pollMs);
-    present = await readPullPolicy(client);
+    present = await read();
   }
-  if (present === policy) return;
+  if (present === value) return;
   if (present === undefined)
     return report.warn("cluster", {
-      message: "pull_policy is not set yet",
+      message: `${key} is not set yet`,
       hint: "run bootstrap again when every member has been upgraded",
     });
-  await client.call("POST /v1/pull-policy", { body: { policy } });
-  report.changed("cluster", describePullPolicy(policy));
+  await write(value);
+  report.changed("cluster", describeDefault(key, value));
 }
 
 export const describeFence = (device: FenceDevice): string =>

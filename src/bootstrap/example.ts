@@ -15,6 +15,9 @@ name = "harbour"
 # true: only these machines can read or send traffic on their network, so DataStandby=sync does not use WireGuard.
 # private_network = false
 
+# "sync": a new Compose project without x-flotilla.standby gets a synchronous volume. Deployed projects keep their storage.
+# storage = "snapshots"
+
 # "always": apply follows the moved tag of an image. "missing": it keeps the image until the name changes, or until apply --pull.
 # pull_policy = "always"
 

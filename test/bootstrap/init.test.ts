@@ -22,6 +22,7 @@ import {
 import { createFiles, excludeFromImages } from "../../src/bootstrap/init/files.ts";
 import { inspectForDraft } from "../../src/bootstrap/init/inspect.ts";
 import { choosePool } from "../../src/bootstrap/init/pool.ts";
+import { explainSync, syncObstacles, withSync } from "../../src/bootstrap/init/sync.ts";
 import { createReport, type Run } from "../../src/bootstrap/run.ts";
 import { openStateDirectory } from "../../src/bootstrap/state-dir.ts";
 import type { GlobalOptions } from "../../src/cli/arguments/global-options.ts";
@@ -271,6 +272,34 @@ test("the lists of files that builds ignore keep their lines, and get each name 
     readFileSync(join(directory, ".containerignore"), "utf8"),
     /^node_modules\n#.*\na\.flotilla\n$/,
   );
+});
+
+test("synchronous volumes need the modules and the room on every machine", () => {
+  const obstacles = (...lines) =>
+    syncObstacles(draftMachines(onLan(2, ...lines, "disk ext4 9000000000 9000000000")));
+  assert.match(explainSync(false, obstacles("drbd 8.4.11")), "could use init --storage sync");
+  const ubuntu = obstacles("absent-module drbd", "system ubuntu 24.04", "kernel 6.8.0-1-generic");
+  assert.match(ubuntu[1], "m2 is missing the kernel module drbd (install linux-image-extra-virtual");
+  assert.match(explainSync(false, obstacles("drbd 9.2.1")), "because m1 has DRBD 9.2.1");
+  assert.match(obstacles("disk ext4 9000000000 1048576")[0], "has 1M free");
+});
+
+test("--storage sync writes the packages and the default, and no pool", () => {
+  const application = withSync(exampleApplication(true));
+  const machines = draftMachines(onLan(3, "package-manager apt-get", "absent-module wireguard"));
+  const text = formatClusterFile({
+    name: "a",
+    machines,
+    isSync: true,
+    packagesOf: (one) => packagesOn(application, one),
+  });
+  const file = parseClusterFile(parseToml(text, "cluster.toml"), "cluster.toml");
+  assert.equal(
+    [file.storage, file.packages.includes("drbd-utils"), /^pool/m.test(text)],
+    ["sync", true, false],
+  );
+  assert.match(application.files.at(-1).text, /^ExecStart=.*--appendfsync always[\s\S]*^DataStandby=sync$/m);
+  assert.match(warningsOn(application, machines[0])[0].hint, "private_network");
 });
 
 test.run();

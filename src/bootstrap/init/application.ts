@@ -17,27 +17,7 @@ export interface Application {
   problemsOn(machine: Description): MachineProblem[];
 }
 
-const exampleUnit = `# Redis with a password, and with data that survive the loss of its machine.
-# Run \`flotillactl apply\` on this directory after every change.
-[Unit]
-Description=Redis with a standby
-
-[Service]
-Type=notify
-DynamicUser=yes
-StateDirectory=store
-EnvironmentFile=%t/flotilla-files/%n/store.env
-# Redis reads the password from its standard input, because every user can see a command line.
-ExecStart=/bin/bash -c 'exec redis-server - --dir /var/lib/store --appendonly yes --supervised systemd <<<"requirepass $$REDISCLI_AUTH"'
-Restart=always
-# Only clients in private networks may connect.
-IPAddressDeny=any
-IPAddressAllow=localhost ${privateNetworks.join(" ")}
-
-[X-Flotilla]
-# The cluster brings this file to the service's machine.
-Secret=store.env
-# It copies this directory to a second machine. A failover loses the writes since the last copy.
+const snapshotOptions = `# It copies this directory to a second machine. A failover loses the writes since the last copy.
 Data=/var/lib/store
 DataStandby=yes
 DataInterval=30s
@@ -48,14 +28,43 @@ DataInterval=30s
 FailoverDelay=0
 `;
 
+const syncOptions = `# It mirrors this directory on a second machine. A failover loses no synced write.
+Data=/var/lib/store
+DataStandby=sync
+`;
+
+const exampleUnit = (
+  isSync: boolean,
+): string => `# Redis with a password, and with data that survive the loss of its machine.
+# Run \`flotillactl apply\` on this directory after every change.
+[Unit]
+Description=Redis with a standby
+
+[Service]
+Type=notify
+DynamicUser=yes
+StateDirectory=store
+EnvironmentFile=%t/flotilla-files/%n/store.env
+# Redis reads the password from its standard input, because every user can see a command line.
+ExecStart=/bin/bash -c 'exec redis-server - --dir /var/lib/store --appendonly yes ${isSync ? "--appendfsync always " : ""}--supervised systemd <<<"requirepass $$REDISCLI_AUTH"'
+Restart=always
+# Only clients in private networks may connect.
+IPAddressDeny=any
+IPAddressAllow=localhost ${privateNetworks.join(" ")}
+
+[X-Flotilla]
+# The cluster brings this file to the service's machine.
+Secret=store.env
+${isSync ? syncOptions : snapshotOptions}`;
+
 /** A stateful service that needs only packages of the distribution. Each call generates another password. */
-export const exampleApplication = (): Application => ({
+export const exampleApplication = (isSync = false): Application => ({
   directory: "app",
   files: [
     // First, so that the password is never on the disk without it.
     { path: "app/.gitignore", text: "# Passwords stay out of git.\n*.env\n" },
     { path: "app/store.env", text: `REDISCLI_AUTH=${randomBytes(24).toString("hex")}\n`, isSecret: true },
-    { path: "app/store.service", text: exampleUnit },
+    { path: "app/store.service", text: exampleUnit(isSync) },
   ],
   packages: { "apt-get": ["redis-server", "restic"], dnf: ["redis", "restic"] },
   problemsOn: () => [],

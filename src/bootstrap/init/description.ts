@@ -34,6 +34,10 @@ export interface Description {
   readonly podman: string | undefined;
   readonly runsDocker: boolean;
   readonly storage: Storage;
+  readonly kernel: string;
+  /** Of the kernel modules that synchronous volumes use. */
+  readonly absentModules: readonly string[];
+  readonly drbdVersion: string | undefined;
 }
 
 /** Networks of containers and virtual machines end at the machine. */
@@ -59,6 +63,9 @@ export function parseDescription(output: string): Description {
     packageManager: valuesOf("package-manager")[0],
     podman: /\d+\.\d+/.exec(valuesOf("podman")[0] ?? "")?.[0],
     runsDocker: valuesOf("docker").length > 0,
+    kernel: valuesOf("kernel")[0] ?? "",
+    absentModules: valuesOf("absent-module"),
+    drbdVersion: valuesOf("drbd")[0],
     storage: {
       fileSystem,
       sizeBytes: Number(size),

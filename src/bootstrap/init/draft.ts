@@ -28,6 +28,7 @@ export interface Draft {
   readonly jump: string | undefined;
   readonly machines: readonly DraftMachine[];
   readonly pool: PoolChoice;
+  readonly isSync: boolean;
   /** The packages that a machine needs for the application. */
   packagesOf(machine: Description): readonly string[];
 }
@@ -95,8 +96,33 @@ const formatValue = (value: Value): string =>
 const setting = (key: string, value: Value | undefined): string[] =>
   value === undefined ? [] : [`${key} = ${formatValue(value)}`];
 
+const poolSettings = (pool: PoolChoice): string[] => [
+  "# For a failover that loses no write (DataStandby=sync, or x-flotilla: { standby: sync } in a Compose file), add:",
+  '# "drbd-utils", "xfsprogs", "wireguard-tools"',
+  "",
+  "# A btrfs pool on every machine gives new services atomic snapshots, and a failover that copies no data.",
+  "# Databases commit more slowly in it. It can grow later, but not shrink. See docs/guides/local-disks.md.",
+  ...(pool.size === null
+    ? [`# It is not set, because ${pool.reason}.`, '# pool = { size = "20G" }']
+    : [`pool = { size = "${pool.size}" }`]),
+];
+
+const syncSettings = [
+  "",
+  "# New Compose projects get synchronous volumes. In a unit file, write DataStandby=sync. See docs/guides/sync-volumes.md.",
+  ...setting("storage", "sync"),
+];
+
 /** The text of cluster.toml. What all machines have in common is written once. */
-export function formatClusterFile({ name, identity, jump, machines, pool, packagesOf }: Draft): string {
+export function formatClusterFile({
+  name,
+  identity,
+  jump,
+  machines,
+  pool,
+  isSync,
+  packagesOf,
+}: Draft): string {
   const lists = machines.map(packagesOf);
   const packages = (lists[0] ?? []).filter((one) => lists.every((list) => list.includes(one)));
   const { user, port } = machines[0] ?? {};
@@ -122,14 +148,7 @@ export function formatClusterFile({ name, identity, jump, machines, pool, packag
     "",
     "# Bootstrap installs these packages on every machine, and leaves their services disabled.",
     ...setting("packages", packages),
-    "# For a failover that loses no write (DataStandby=sync, or x-flotilla: { standby: sync } in a Compose file), add:",
-    '# "drbd-utils", "xfsprogs", "wireguard-tools"',
-    "",
-    "# A btrfs pool on every machine gives new services atomic snapshots, and a failover that copies no data.",
-    "# Databases commit more slowly in it. It can grow later, but not shrink. See docs/guides/local-disks.md.",
-    ...(pool.size === null
-      ? [`# It is not set, because ${pool.reason}.`, '# pool = { size = "20G" }']
-      : [`pool = { size = "${pool.size}" }`]),
+    ...(isSync ? syncSettings : poolSettings(pool)),
     "",
     "# A container keeps its image until you change the name or run `flotillactl apply --pull`.",
     ...setting("pull_policy", "missing"),

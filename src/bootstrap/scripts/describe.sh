@@ -40,3 +40,9 @@ grep -qw btrfs /proc/filesystems || modprobe -qn btrfs 2>/dev/null || echo 'pool
 [ -c /dev/loop-control ] || echo 'pool-lacks loop devices'
 command -v bash >/dev/null || echo 'pool-lacks bash'
 command -v btrfs >/dev/null || can_install_btrfs || echo 'pool-lacks a package source with btrfs-progs'
+
+for module in drbd loop xfs wireguard; do
+  [ -d /sys/module/$module ] || modprobe -qn $module 2>/dev/null || echo "absent-module $module"
+done
+{ sed -n 's/^version: //p' /proc/drbd || modinfo -F version drbd; } 2>/dev/null | awk '{ print "drbd", $1 }'
+echo "kernel $(uname -r)"

@@ -140,6 +140,9 @@ function defineInit(command: Command): void {
       "<host...>",
       "machine to log in to, as [USER@]HOST[:PORT] (default user: from ~/.ssh/config, otherwise root)",
     )
+    .addOption(
+      new Option("--storage <method>", "how data reach a second machine").choices(["snapshots", "sync"]),
+    )
     .option("--jump <host>", "reach the machines through this SSH host, as [USER@]HOST[:PORT]")
     .option("-y, --yes", "accept the host keys of unknown machines")
     .option("--json", "print the result as JSON")
@@ -153,7 +156,8 @@ application; if it builds images, the cluster's files are added to
 .dockerignore. No file is replaced. The first three machines become members, or
 only the first if there are fewer than three. If all machines support it,
 cluster.toml gives each a btrfs pool for the services' data, of up to half of
-the free space.`,
+the free space. With --storage sync there is no pool, and the example and new
+Compose projects get synchronous volumes, which lose no synced write.`,
     )
     .action(async (hosts: string[], options: InitOptions, self: Command) => {
       const { runInit } = await import("../machines/init-run.ts");

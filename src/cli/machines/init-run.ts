@@ -2,14 +2,21 @@ import { existsSync } from "node:fs";
 import { homedir } from "node:os";
 import { basename, resolve } from "node:path";
 import { type ClusterFile, parseClusterFile, resolvePath } from "../../bootstrap/cluster-file.ts";
-import { composeApplication, exampleApplication, packagesOn } from "../../bootstrap/init/application.ts";
+import {
+  type Application,
+  composeApplication,
+  exampleApplication,
+  packagesOn,
+} from "../../bootstrap/init/application.ts";
 import { clusterNameOf, type DraftMachine, formatClusterFile } from "../../bootstrap/init/draft.ts";
 import { createFiles, excludeFromImages, isTaken } from "../../bootstrap/init/files.ts";
 import { inspectForDraft } from "../../bootstrap/init/inspect.ts";
 import { choosePool, explainPool } from "../../bootstrap/init/pool.ts";
+import { explainSync, syncObstacles, withSync } from "../../bootstrap/init/sync.ts";
 import { isFromKeyFile } from "../../bootstrap/login.ts";
 import { defaultStateDirectory, openStateDirectory } from "../../bootstrap/state-dir.ts";
 import { composeFileNames } from "../../features/containers/options/compose.ts";
+import type { StorageMethod } from "../../features/containers/state.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { readSettings } from "../../util/text-file.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
@@ -22,6 +29,7 @@ import { withMachines } from "./bootstrap-run.ts";
 
 export interface InitOptions {
   readonly jump?: string;
+  readonly storage?: StorageMethod;
   readonly yes?: boolean;
   readonly json?: boolean;
 }
@@ -110,6 +118,27 @@ const table = (machines: readonly DraftMachine[]): string[] =>
     ]),
   ]);
 
+const nextCommands = (application: Application, machines: readonly DraftMachine[]): string[] => [
+  `flotillactl bootstrap ${clusterFileName}`,
+  `flotillactl apply ${application.directory}`,
+  ...(machines.length < 3 ? [] : ["flotillactl ready"]),
+];
+
+const viewMachine = ({ name, address, isMember, system }: DraftMachine) => ({
+  name,
+  address,
+  member: isMember,
+  system,
+});
+
+/** @throws FlotillaError `init-failed` */
+function refuseObstacles(obstacles: readonly string[]): void {
+  if (obstacles.length > 0)
+    throw new FlotillaError("init-failed", `cannot use --storage sync: ${obstacles.join("; ")}`, {
+      hint: "nothing was written; correct that, or run the command without --storage",
+    });
+}
+
 /** Inspects the machines, and writes cluster.toml and an application into the current directory. */
 export async function runInit(
   hosts: readonly string[],
@@ -123,7 +152,9 @@ export async function runInit(
     "to add a machine, add a [[machine]] table to it, and run flotillactl bootstrap cluster.toml",
   );
   const compose = composeFileNames.find((name) => existsSync(name));
-  const application = compose === undefined ? exampleApplication() : composeApplication;
+  const isSync = options.storage === "sync";
+  const plain = compose === undefined ? exampleApplication(isSync) : composeApplication;
+  const application = isSync ? withSync(plain) : plain;
   if (compose === undefined)
     refuseExisting(application.directory, "run flotillactl init in an empty directory");
 
@@ -154,17 +185,21 @@ export async function runInit(
     );
   }
 
+  const obstacles = syncObstacles(machines);
+  if (isSync) refuseObstacles(obstacles);
+
   // With an identity in the file, bootstrap tries no other key. A key of `Host *` may not be the one that was accepted.
   const isKeyUsed =
     keyFile !== undefined &&
     machines.every(({ identity }) => isFromKeyFile(identity, resolvePath(".", keyFile)));
-  const pool = choosePool(machines);
+  const pool = isSync ? { size: null, reason: "synchronous volumes need none" } : choosePool(machines);
   const text = formatClusterFile({
     name: file.name,
     identity: identityOf(isKeyUsed ? keyFile : global.sshIdentityFile),
     jump: file.jump,
     machines,
     pool,
+    isSync,
     packagesOf: (machine) => packagesOn(application, machine),
   });
   // A build that copies the whole directory would otherwise put the cluster's CA into an image.
@@ -174,25 +209,28 @@ export async function runInit(
   createFiles(".", files);
 
   const created = files.map(({ path }) => path);
-  const next = [
-    `flotillactl bootstrap ${clusterFileName}`,
-    `flotillactl apply ${application.directory}`,
-    ...(machines.length < 3 ? [] : ["flotillactl ready"]),
-  ];
-  const listed = machines.map(({ name, address, isMember, system }) => ({
-    name,
-    address,
-    member: isMember,
-    system,
-  }));
-  const result = { name: file.name, machines: listed, pool, created, extended, next, warnings, failures };
+  const next = nextCommands(application, machines);
+  const listed = machines.map(viewMachine);
+  const sync = { isChosen: isSync, obstacles };
+  const result = {
+    name: file.name,
+    machines: listed,
+    pool,
+    sync,
+    created,
+    extended,
+    next,
+    warnings,
+    failures,
+  };
   output(options, result, () => [
     ...table(machines),
     "",
     `Created ${created.join(", ")}`,
     ...extended.map((path) => `Added the cluster's files to ${path}`),
     ...(compose === undefined ? [] : [`The application is the Compose project in ${compose}`]),
-    ...explainPool(pool),
+    ...(isSync ? [] : explainPool(pool)),
+    explainSync(isSync, obstacles),
     ...(machines.length < 3
       ? ["Failover needs three members; docs/guides/install.md shows how to add them later"]
       : []),

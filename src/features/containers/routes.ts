@@ -12,7 +12,7 @@ import { equivalentText, inKnownOrder } from "./decisions/order.ts";
 import { isQuadlet, parseGenerated, type QuadletFile, serviceOf, unitOfGenerated } from "./options.ts";
 import { imageRoute, pullPolicyRoutes } from "./routes/image.ts";
 import { platformsRoute } from "./routes/platforms.ts";
-import { storageRoute } from "./routes/storage.ts";
+import { defaultStorageRoutes, storageRoute } from "./routes/storage.ts";
 import { type InspectedPath, inspectPaths } from "./scripts/inspect-paths.ts";
 import { type Generation, generateQuadlets } from "./scripts.ts";
 
@@ -51,6 +51,7 @@ const routes = [
   }),
   imageRoute,
   ...pullPolicyRoutes,
+  ...defaultStorageRoutes,
   storageRoute,
   platformsRoute,
 ];

@@ -9,10 +9,15 @@ export type PullPolicy = (typeof pullPolicies)[number];
 /** Release 0.6.0 followed tags, and its clusters may rely on that. */
 export const DEFAULT_PULL_POLICY: PullPolicy = "always";
 
+export const storageMethods = ["snapshots", "sync"] as const;
+export type StorageMethod = (typeof storageMethods)[number];
+
 declare module "../../core/cluster/state.ts" {
   interface ClusterState {
     /** For containers that state none. */
     pullPolicy: PullPolicy;
+    /** For new Compose projects that state none. */
+    defaultStorage: StorageMethod;
   }
 }
 
@@ -21,10 +26,21 @@ function setPullPolicy({ state }: ApplyContext, { policy }: { policy: PullPolicy
   return done();
 }
 
-const commands = { "set-pull-policy": request(setPullPolicy, { format: 12 }) };
+function setDefaultStorage({ state }: ApplyContext, { storage }: { storage: StorageMethod }): Answer {
+  state.defaultStorage = storage;
+  return done();
+}
+
+const commands = {
+  "set-pull-policy": request(setPullPolicy, { format: 12 }),
+  "set-default-storage": request(setDefaultStorage, { format: 13 }),
+};
 
 declare module "../../core/cluster/command.ts" {
   interface Commands extends Readonly<typeof commands> {}
 }
 
-export const hooks: StateHooks = { initial: () => ({ pullPolicy: DEFAULT_PULL_POLICY }), commands };
+export const hooks: StateHooks = {
+  initial: () => ({ pullPolicy: DEFAULT_PULL_POLICY, defaultStorage: "snapshots" }),
+  commands,
+};

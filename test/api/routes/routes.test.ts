@@ -23,6 +23,8 @@ operate  POST   /v1/images
 operate  POST   /v1/platforms
 read     GET    /v1/pull-policy
 admin    POST   /v1/pull-policy
+read     GET    /v1/default-storage
+admin    POST   /v1/default-storage
 operate  POST   /v1/restore-points
 operate  POST   /v1/restore-points/rollback
 operate  POST   /v1/projects/:name/storage

@@ -11,6 +11,7 @@ import { supports } from "../../../core/format.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { convertIn, type StagedProject, stageProject } from "../../containers/commands/compose.ts";
 import { surveyStorage } from "../../containers/commands/compose-storage.ts";
+import { readDefaultStorage } from "../../containers/commands/default-storage.ts";
 import { imagesToPull } from "../../containers/decisions/compose/images.ts";
 import type { ProjectFiles } from "../../containers/decisions/compose/load.ts";
 import { projectOf } from "../../containers/options/compose.ts";
@@ -55,7 +56,7 @@ export async function readComposeTree(
   const at = join(directory, file);
   const boundary = createBoundary([directory, ...allowed]);
   const present = known.filter(({ isDestroyed }) => !isDestroyed);
-  const cluster = { ...deploymentOf(present), isRerendering, suppliesScript: await suppliesScript(client) };
+  const cluster = { ...deploymentOf(present), isRerendering, ...(await readCluster(client)) };
   let conversion = convertIn(directory, file, boundary, cluster);
   const members = present.filter((unit) => projectOf(unit) === conversion.name).map(({ name }) => name);
   const skipped = new Set(conversion.directories.map((path) => resolve(directory, path)));
@@ -74,7 +75,8 @@ export async function readComposeTree(
   if (isPlain && members.length === 0 && (hasUnits(own) || (await isApplied(directory, allowed, present))))
     return ignoring(at, await readTree(directory, allowed));
   const { name, questions } = conversion;
-  const survey = questions.length > 0 ? await surveyStorage(client, name, questions) : undefined;
+  const survey =
+    questions[0] || cluster.prefersSync ? await surveyStorage(client, name, questions) : undefined;
   const pulledImages = imagesToPull(conversion.builds, cluster.deployed).filter(
     (image) => !unpullable.includes(image),
   );
@@ -142,9 +144,14 @@ export async function readComposeTree(
   return treeOf(staged);
 }
 
-async function suppliesScript(client: Session["client"]): Promise<boolean> {
+async function readCluster(
+  client: Session["client"],
+): Promise<Pick<ProjectFiles, "prefersSync"> & { suppliesScript: boolean }> {
   const format = (await client.call("GET /v1/version")).formats?.inForce ?? 0;
-  return supports({ format }, "supplied-compose-script");
+  return {
+    suppliesScript: supports({ format }, "supplied-compose-script"),
+    prefersSync: (await readDefaultStorage(client)) === "sync",
+  };
 }
 
 const deploymentOf = (units: readonly UnitView[]): Pick<ProjectFiles, "deployed" | "members"> => ({

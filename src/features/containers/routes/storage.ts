@@ -3,12 +3,14 @@ import { machineRef, type Of } from "../../../api/contract/common.ts";
 import { type Leading, machineRefOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
+import { proposeRequest } from "../../../core/leader/requests/requests.ts";
 import { isBelow } from "../../../core/unit/values.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
 import { describeError } from "../../../util/error.ts";
 import { volumeNameIn } from "../../datasets/options/data.ts";
 import { dataDirectoryOf } from "../options/compose.ts";
 import { pathStates } from "../scripts/inspect-paths.ts";
+import { storageMethods } from "../state.ts";
 
 const storageSurvey = z.strictObject({
   machines: z.number().describe("the number of machines"),
@@ -55,6 +57,25 @@ export const storageRoute = route("POST /v1/projects/:name/storage", "operate", 
   answer: storageSurvey,
   handle: ({ leading, path, body }) => surveyStorage(leading, path.name, body.paths),
 });
+
+const defaultStorage = z.strictObject({ storage: z.enum(storageMethods) });
+
+export const defaultStorageRoutes = [
+  route("GET /v1/default-storage", "read", {
+    summary: "Get the default storage of new Compose projects",
+    answer: defaultStorage,
+    handle: async ({ leading }) => ({ storage: leading.leader.view.state.defaultStorage }),
+  }),
+  route("POST /v1/default-storage", "admin", {
+    summary: "Change the default storage of new Compose projects",
+    body: defaultStorage,
+    answer: defaultStorage,
+    handle: async ({ leading, body, key }) => {
+      await proposeRequest(leading.leader, { kind: "set-default-storage", ...body }, key);
+      return body;
+    },
+  }),
+];
 
 const LOGINS_MAX = 16;
 

@@ -360,4 +360,12 @@ test("an additional build context must not contain the cluster's keys", async ({
   assert.match(await run(1, "apply shop"), "context all contains the cluster's keys");
 });
 
+test("a new project with data takes the cluster's default storage", async ({ write, run, cluster }) => {
+  write({
+    "shop/compose.yaml": project("  db: { image: db, volumes: ['data:/data'] }\nvolumes: { data: }\n"),
+  });
+  await cluster.ask("POST", "/v1/default-storage", { body: { storage: "sync" } });
+  assert.match(await run(1, "apply shop --dry-run"), "cannot create a synchronous volume");
+});
+
 test.run();

@@ -232,15 +232,32 @@ function convertGroup(
     return unit.finish(`${project.name}.service`);
   }
   unit.add("X-Flotilla", "Data", directory);
-  const standby = extension
-    .get("standby")
-    .text([/^(true|yes|sync( \S+)?)$/, "true, sync, or sync and a size, such as sync 20G"]);
-  unit.add("X-Flotilla", "DataStandby", standby?.startsWith("sync") ? standby : "yes");
+  writeStandby(unit, project);
   unit.add("X-Flotilla", "DataInterval", timeOf(project, "interval"));
   const isUnlimited = extension.get("max_data_loss").text() === "infinity";
   unit.add("X-Flotilla", "MaxDataLoss", isUnlimited ? "infinity" : timeOf(project, "max_data_loss"));
   const secrets = writeBackup(unit, project);
   return [...unit.finish(`${project.name}.service`), ...secrets];
+}
+
+/** A project records that it took the cluster's default, because a change of the default must not move its data. */
+function writeStandby(unit: UnitWriter, { name, root, files }: Project): void {
+  const stated = root
+    .get("x-flotilla")
+    .get("standby")
+    .text([/^(true|yes|sync( \S+)?)$/, "true, sync, or sync and a size, such as sync 20G"]);
+  const deployed = files.deployed?.get(`${name}.service`) ?? "";
+  const dataset = files.survey?.dataset;
+  const hasSnapshots = /^Data=/m.test(deployed)
+    ? !/^DataStandby=sync/m.test(deployed)
+    : dataset?.isUsed && !dataset.isUnmounted;
+  // The record stays when a size is stated later, so that nothing restarts.
+  const isDefault =
+    /^X-DefaultStorage=sync$/m.test(deployed) || (stated === undefined && files.prefersSync && !hasSnapshots);
+  const standby = stated ?? (isDefault ? "sync" : "yes");
+  const isSync = standby.startsWith("sync");
+  if (isSync && isDefault) unit.add("Unit", "X-DefaultStorage", "sync");
+  unit.add("X-Flotilla", "DataStandby", isSync ? standby : "yes");
 }
 
 function writeAddressHook(unit: UnitWriter, project: Project): void {

@@ -39,6 +39,8 @@ export interface ProjectFiles {
   readonly members?: ReadonlyMap<string, Member> | undefined;
   /** What the machines have at the paths in `Conversion.questions`. */
   readonly survey?: StorageSurvey | undefined;
+  /** cluster.toml has `storage = "sync"`. */
+  readonly prefersSync?: boolean;
   /** Units of earlier releases are to be converted like new ones. */
   readonly isRerendering?: boolean | undefined;
   /** The images that are pulled although their services have `build`. */

@@ -1,0 +1,62 @@
+import { formatSize } from "../../core/unit/values.ts";
+import { DEFAULT_VOLUME_BYTES } from "../../features/datasets/options/data.ts";
+import type { MachineProblem } from "../verdict.ts";
+import type { Application } from "./application.ts";
+import type { Description } from "./description.ts";
+import type { DraftMachine } from "./draft.ts";
+
+// Decides whether the machines of a new cluster can have synchronous volumes.
+
+const syncPackages = ["drbd-utils", "xfsprogs", "wireguard-tools"];
+/** One volume, and room for the packages. */
+const FREE_BYTES_MIN = DEFAULT_VOLUME_BYTES + 2 ** 30;
+
+function moduleRemedy({ system, kernel }: Description): string {
+  if (!system.startsWith("ubuntu ")) return "install another kernel";
+  const flavor = kernel.split("-").slice(2).join("-");
+  return `install ${flavor === "generic" ? "linux-image-extra-virtual" : `linux-modules-extra-${flavor}`}, and reboot`;
+}
+
+function obstacleOn(machine: Description): string | undefined {
+  const { absentModules, drbdVersion, storage } = machine;
+  const absent = absentModules.filter((name) => name !== "wireguard");
+  if (absent.length > 0)
+    return `is missing the kernel module${absent.length > 1 ? "s" : ""} ${absent.join(", ")} (${moduleRemedy(machine)})`;
+  if (drbdVersion?.startsWith("8.4.") === false) return `has DRBD ${drbdVersion} instead of 8.4`;
+  if (storage.fileSystem === undefined) return "does not report the free space of /var/lib";
+  if (storage.freeBytes >= FREE_BYTES_MIN) return undefined;
+  return `has ${formatSize(storage.freeBytes)} free in /var/lib, and needs ${formatSize(FREE_BYTES_MIN)}`;
+}
+
+export const syncObstacles = (machines: readonly DraftMachine[]): string[] => [
+  ...(machines.length < 2 ? ["a second copy needs a second machine"] : []),
+  ...machines.flatMap((machine) => {
+    const obstacle = obstacleOn(machine);
+    return obstacle === undefined ? [] : `${machine.name} ${obstacle}`;
+  }),
+];
+
+const noWireGuard: MachineProblem = {
+  message: "the kernel has no WireGuard, which encrypts the traffic of synchronous volumes",
+  hint: "install another kernel, or set private_network = true in cluster.toml if only these machines can use their network",
+};
+
+export const withSync = (application: Application): Application => ({
+  ...application,
+  packages: Object.fromEntries(
+    Object.entries(application.packages).map(([manager, names]) => [manager, [...names, ...syncPackages]]),
+  ),
+  problemsOn: (machine) => [
+    ...application.problemsOn(machine),
+    ...(machine.absentModules.includes("wireguard") ? [noWireGuard] : []),
+  ],
+});
+
+const tradeOff = "a failover loses no synced write, but each commit waits for a second machine";
+
+export function explainSync(isChosen: boolean, [obstacle]: readonly string[]): string {
+  if (isChosen) return `The data will be on synchronous volumes: ${tradeOff}`;
+  return obstacle === undefined
+    ? `These machines could use init --storage sync: ${tradeOff}`
+    : `With init --storage sync, ${tradeOff}; it is not possible here, because ${obstacle}`;
+}
