@@ -9,6 +9,7 @@ export const hostPackages: readonly HostPackage[] = [
   { name: "curl", provides: "curl" },
   { name: "fish", provides: "fish" },
   { name: "g++", provides: "g++" },
+  { name: "iptables", provides: "iptables" },
   { name: "jq", provides: "jq" },
   { name: "libsystemd-dev", provides: "/usr/include/systemd/sd-journal.h" },
   { name: "openssh-sftp-server", provides: "/usr/lib/openssh/sftp-server" },

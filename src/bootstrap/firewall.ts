@@ -23,7 +23,7 @@ export function parseFirewall(output: string) {
     lines.flatMap(([key, ...words]) => (key === wanted ? [words] : []));
   const mapOf = (key: string) => new Map(all(key).map(([name = "", value = ""]) => [name, value]));
   return {
-    /** `ufw`, `firewalld` or `nftables`; undefined: none that is known. */
+    /** `ufw`, `firewalld`, `nftables` or `iptables`; undefined: none that is known. */
     kind: all("firewall")[0]?.[0],
     /** By address. */
     interfaces: mapOf("interface"),
@@ -99,9 +99,16 @@ export function commandsToAllow(firewall: Firewall, traffic: readonly Traffic[])
 /** The commands that admit all traffic on the interfaces whose names begin with `prefix`. */
 export function commandsToTrust({ kind, nftChains }: Firewall, prefix: string): string[] {
   if (kind === "ufw") return [`ufw prepend allow in on ${prefix}+`];
+  if (kind === "iptables") return [`iptables -I INPUT -i ${prefix}+ -j ACCEPT`];
   const rule = `firewall-cmd --zone=trusted --add-interface=${prefix}+`;
   if (kind === "firewalld") return [rule, `${rule} --permanent`];
   return nftChains.map((chain) => `nft 'insert rule ${chain} iifname "${prefix}*" accept'`);
+}
+
+/** Introduces the commands. Those of ufw and firewalld also hold after a reboot. */
+export function howToRun({ kind }: Firewall): string {
+  const saved = kind === "nftables" ? "nftables.conf" : kind === "iptables" && "those that it loads at boot";
+  return `run as root on this machine${saved ? `, and add the same rules to ${saved}` : ""}:`;
 }
 
 function rulesFor(
@@ -132,6 +139,11 @@ function rulesFor(
           (chain) =>
             `nft 'insert rule ${chain} ${isV6 ? "ip6" : "ip"} saddr ${source} ${protocol} dport { ${ports.join(", ")} } accept'`,
         );
+    case "iptables":
+      return ports.map(
+        (port) =>
+          `ip${isV6 ? 6 : ""}tables -I INPUT -s ${source} -p ${protocol} --dport ${port.replace("-", ":")} -j ACCEPT`,
+      );
     default:
       return [];
   }

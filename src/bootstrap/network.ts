@@ -23,6 +23,7 @@ import {
   canBan,
   commandsToAllow,
   type Firewall,
+  howToRun,
   isRateLimited,
   parseFirewall,
   portsOf,
@@ -221,7 +222,6 @@ export function judgeBlocked(blocked: readonly Blocked[], firewall: Firewall): M
   const plain = groupBy(filtered, portOf).map(
     ([first, same]) => `${portOf(first)} from ${same.map(({ source }) => source).join(", ")}`,
   );
-  const persist = firewall.kind === "nftables" ? ", and add the same rules to nftables.conf" : "";
   const hints = [
     blocked.some(isUnsent) &&
       `check that ${sourcesOf(blocked.filter(isUnsent))} can resolve and route the machine's address in cluster.toml`,
@@ -229,7 +229,7 @@ export function judgeBlocked(blocked: readonly Blocked[], firewall: Firewall): M
       "check that sshd listens on the machine's address (ListenAddress)",
     filtered.length > 0 &&
       (commands.length > 0
-        ? `allow the connections in your provider's firewall, if there is one; run as root on this machine${persist}:`
+        ? `allow the connections in your provider's firewall, if there is one; ${howToRun(firewall)}`
         : `in the firewall of the machine or of your provider, allow ${plain.join("; ")}`),
   ];
   return {

@@ -3,7 +3,7 @@ import { formatSize } from "../core/unit/values.ts";
 import { DEFAULT_VOLUME_BYTES } from "../features/datasets/options/data.ts";
 import { FIRST_PORT, VOLUMES_MAX } from "../features/sync-volumes/decisions/ports.ts";
 import { copiesDirectory, engineFile, parseSurvey } from "../features/sync-volumes/scripts.ts";
-import { commandsToTrust, type Firewall } from "./firewall.ts";
+import { commandsToTrust, type Firewall, howToRun } from "./firewall.ts";
 import { configuration } from "./member-files.ts";
 import {
   type Blocked,
@@ -25,7 +25,7 @@ import type { MachineProblem } from "./verdict.ts";
 const privateNetworkFile = `${configuration}/private-network`;
 /** Volumes take their ports from the start of the range, so the test uses its end. */
 const ports = { firstPort: FIRST_PORT, port: FIRST_PORT + VOLUMES_MAX - 1 };
-const TUNNEL_PREFIX = "flsync";
+const INTERFACE_PREFIX = "flsync";
 
 export async function prepareSyncVolumes(run: Run, sites: readonly Site[]): Promise<void> {
   const able = withoutFailed(run, sites);
@@ -95,12 +95,11 @@ export function judgeSurvey(output: string): MachineProblem[] {
 /** No tunnel exists before the first volume, so this relies on the firewall's rules instead of a test. */
 function judgeTunnels(firewall: Firewall): MachineProblem[] {
   if (firewall.kind === undefined || firewall.hasTunnelRule) return [];
-  const persist = firewall.kind === "nftables" ? ", and add the same rules to nftables.conf" : "";
   return [
     {
       message: `${firewall.kind} has no rule for the WireGuard interfaces of DataStandby=sync`,
-      hint: `run as root on this machine${persist}:`,
-      commands: commandsToTrust(firewall, TUNNEL_PREFIX),
+      hint: howToRun(firewall),
+      commands: commandsToTrust(firewall, INTERFACE_PREFIX),
     },
   ];
 }

@@ -19,6 +19,7 @@ else
     /type filter hook input/ && chain != "INPUT" && table !~ /f2b/ { chains = chains "nft-chain " table " " chain "\n" }
     /[ \t](drop|reject)/ { drops = 1 }
     /^}/ && drops && chains != "" { printf "firewall nftables\n%s", chains }'
+  if iptables -S INPUT 2>/dev/null | grep -qE '^(-P INPUT|-A INPUT -j) (DROP|REJECT)'; then echo 'firewall iptables'; fi
 fi
 if { nft -t list ruleset || :; iptables-save; } 2>/dev/null | grep -q flsync; then echo tunnel-rule; fi
 

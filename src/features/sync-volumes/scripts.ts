@@ -53,6 +53,7 @@ export function encodeOrder({ machines }: ClusterState, volume: SyncVolume, orde
     ...(peer && { peer, peer_copy: order.peer?.id }),
     full: volume.isFull ? "yes" : "no",
     encrypted: isEncrypted ? "yes" : "no",
+    ...(volume.tunnelPrefix && { tunnel: volume.tunnelPrefix }),
     record: Buffer.from(JSON.stringify(volume)).toString("base64"),
   };
   return Object.entries(fields)

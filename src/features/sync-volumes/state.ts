@@ -40,6 +40,8 @@ export interface SyncVolume {
   /** Determines the port and the device. */
   readonly number: number;
   readonly isEncrypted: boolean;
+  /** The first half of the addresses inside the tunnel. Absent: 169.254. */
+  readonly tunnelPrefix?: string;
   /** Authenticates and encrypts the link. No view, event or message shows it. */
   readonly secret: string;
 }

@@ -114,6 +114,18 @@ test("it does not grow without a measurement, or fill the disk of either machine
     assert.equal(decide({ report: filled(0.85), free: { [machine]: 1.2, c: 3.5 } }), { isFull: true });
 });
 
+test("a tunnel of release 0.7.0 gets new addresses only if it does not connect", () => {
+  const change = (phase, peerDisk, format = 13, stalledMs = 40_000) => {
+    const volume = { ...mirrored, phase };
+    const now = situation(volume);
+    now.view.state.format = format;
+    return decideVolume(now, name, volume, { ...observed({ report: `peer_disk ${peerDisk}` }), stalledMs });
+  };
+  assert.equal(change("alone", "unknown"), { tunnelPrefix: "198.18" });
+  assert.is(change("alone", "unknown", 12) ?? change("alone", "unknown", 13, 0), undefined);
+  assert.is(change("mirrored", "current") ?? change("alone", "partial"), undefined);
+});
+
 test("the link is encrypted unless both machines declare a private network", () => {
   const plain = { ...mirrored, isEncrypted: false };
   assert.equal(decide({ isPrivate: () => true }), { isEncrypted: false });

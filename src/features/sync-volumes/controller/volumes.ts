@@ -19,7 +19,7 @@ import type { Observations } from "../decisions/observations.ts";
 import { describeVolume, whyWaiting } from "../decisions/status.ts";
 import { mayUseSurvivor } from "../decisions/survivor.ts";
 import { forcePromotion, type Transition } from "../decisions/transitions.ts";
-import { decideVolume, needsEncryption } from "../decisions/volume.ts";
+import { decideVolume, needsEncryption, newTunnel } from "../decisions/volume.ts";
 import { homeOf, type SyncVolume } from "../state.ts";
 import { followMachines, type Machines } from "./machines.ts";
 import { createVolumeReboots, type VolumeReboots } from "./reboots.ts";
@@ -194,6 +194,7 @@ async function commit(
   const link = isNewLink && {
     secret: randomBytes(32).toString("hex"),
     isEncrypted: needsEncryption(next, syncVolumes.observe(name)),
+    ...newTunnel(view),
   };
   const isInside = contents === "inside" && declaredVolume(view, unit) === name;
   const answer = await leader.propose({

@@ -89,8 +89,9 @@ function whyDegraded(view: View, volume: SyncVolume, seen: Observations): string
     return `machine ${secondary.machine} is unreachable; ${outlook}`;
   const failed = [primary, secondary].find(({ machine }) => seen.reportOf(machine)?.disk === "failed");
   if (failed) return `the disk of machine ${failed.machine} has failed`;
+  const inside = isEncrypted ? `, and all traffic on their interface flsync${number}` : "";
   const port = `${isEncrypted ? "UDP" : "TCP"} port ${FIRST_PORT + number}`;
-  return `machine ${primary.machine} is not connected to machine ${secondary.machine}; if this persists, allow ${port} between them`;
+  return `machine ${primary.machine} is not connected to machine ${secondary.machine}; if this persists, allow ${port} between them${inside}`;
 }
 
 /** What may keep a machine from holding a copy, now or after its next boot. One without drbd-utils is not meant to hold any. */

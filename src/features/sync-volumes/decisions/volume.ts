@@ -2,6 +2,7 @@
 
 import { isObeying } from "../../../core/cluster/machines.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
+import { supports } from "../../../core/format.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import { refusals, unmatchedMetadata } from "../../../core/schedule/constraint.ts";
 import { rank } from "../../../core/schedule/schedule.ts";
@@ -10,10 +11,12 @@ import { isWanted, movingTo } from "../../../core/schedule/wanted.ts";
 import { homeOf, type SyncVolume } from "../state.ts";
 import { canHold, declaredBytes, declaredVolume, usesInGroup } from "./hooks.ts";
 import { findCopy, type Observations } from "./observations.ts";
+import { TUNNEL_PREFIX } from "./ports.ts";
 import { isRebooting } from "./reboots.ts";
 import { changeSize } from "./size.ts";
 import { recordDiskError } from "./survivor.ts";
 import {
+  currentReport,
   deletableCopies,
   type Facts,
   nextTransition,
@@ -41,10 +44,26 @@ export function decideVolume(
   if (needed !== undefined) return replaceSecondary(volume, facts, needed);
   const isEncrypted = needsEncryption(volume, seen);
   if (isEncrypted !== volume.isEncrypted) return { isEncrypted };
+  const tunnel = isOldTunnelDown(volume, seen) && newTunnel(now.view);
+  if (tunnel) return tunnel;
   return changeSize(name, volume, declaredBytes(now.view, volume.unit), seen, (bytes) => {
     const machine = largerSecondary(now.view, volume, bytes, seen);
     return machine === undefined ? undefined : replaceSecondary(volume, facts, machine);
   });
+}
+
+export const newTunnel = ({ state }: View): Pick<SyncVolume, "tunnelPrefix"> | undefined =>
+  supports(state, "tunnel-prefix") ? { tunnelPrefix: TUNNEL_PREFIX } : undefined;
+
+const TUNNEL_DOWN_MS = 30_000;
+
+/** New addresses break the connection, so a tunnel of release 0.7.0 keeps its own while it works. */
+function isOldTunnelDown(volume: SyncVolume, seen: Observations): boolean {
+  const { phase, isEncrypted, tunnelPrefix, primary, secondary } = volume;
+  if (phase !== "alone" || !isEncrypted || tunnelPrefix || seen.stalledMs < TUNNEL_DOWN_MS) return false;
+  return [primary, secondary]
+    .map((copy) => currentReport(volume, copy, seen))
+    .every((report) => report && !report.peerDisk);
 }
 
 /** A move may still be reverted, and a machine in maintenance is expected back. */

@@ -23,7 +23,7 @@ disk_options=(--fencing=resource-and-stonith --on-io-error=call-local-io-error
 # A silent peer is disconnected after 1.5 to 2.5 s, and one whose disk hangs after 6 s. Timeouts are in tenths of a second.
 net_options=(--protocol=C --ping-int=1 --ping-timeout=5 --timeout=9 --ko-count=7 --connect-int=1 --socket-check-timeout=2
   --max-buffers=8000 --verify-alg=crc32c --cram-hmac-alg=sha256)
-declare -A order=([peer]='' [peer_copy]='')
+declare -A order=([peer]='' [peer_copy]='' [tunnel]='')
 # Orders, tasks and event handlers run side by side, so each context has its own scratch files.
 context=order number=
 
@@ -479,8 +479,20 @@ wireguard_key() { derive "wireguard $1" | tr a-f A-F | basenc -d --base16 | base
 
 endpoint() { if [[ $1 == *:* ]]; then echo "ipv6:[$1]:$port"; else echo "ipv4:$1:$port"; fi; }
 
-create_tunnel() { # PEER_ENDPOINT OWN_INNER_ADDRESS PEER_INNER_ADDRESS
-  local interface=flsync$number
+# The upper limit leaves room for an encapsulation that the route does not show, as in cloud networks.
+find_tunnel_mtu() { # PEER: $mtu
+  local overhead=60
+  [[ $1 != *:* ]] || overhead=80
+  attempt "find a route to $1" ip -o route get "$1" || return
+  if [[ $output =~ \ mtu\ (lock\ )?([0-9]+) ]]; then mtu=${BASH_REMATCH[2]}
+  elif [[ $output =~ \ dev\ ([^ ]+) ]]; then load "/sys/class/net/${BASH_REMATCH[1]}/mtu" mtu; fi
+  mtu=$((mtu && mtu - overhead < 1360 ? mtu - overhead : 1360))
+}
+
+create_tunnel() { # PEER OWN_INNER_ADDRESS PEER_INNER_ADDRESS
+  local interface=flsync$number outer mtu=0
+  outer=$(endpoint "$1")
+  find_tunnel_mtu "$1" || return
   [ -e "/sys/class/net/$interface" ] ||
     attempt "create a WireGuard interface (run flotillactl bootstrap)" ip link add "$interface" type wireguard || return
   attempt "configure $interface" wg syncconf "$interface" /dev/stdin <<END || return
@@ -489,13 +501,12 @@ PrivateKey=$(wireguard_key "$copy")
 ListenPort=$port
 [Peer]
 PublicKey=$(wireguard_key "${order[peer_copy]}" | wg pubkey)
-Endpoint=${1#*:}
+Endpoint=${outer#*:}
 AllowedIPs=$3/32
 END
-  # The MTU leaves room for the encapsulation of cloud networks.
   attempt "start $interface on UDP port $port" ip -batch - <<END
 address replace $2 peer $3 dev $interface scope link
-link set $interface mtu 1360 up
+link set $interface mtu $mtu up
 END
 }
 
@@ -509,7 +520,8 @@ connect() {
     peer=${output%% *}
   fi
   if [ "${order[encrypted]}" != no ]; then
-    outer=$(endpoint "$peer") own=169.254.$((232 + side)).$((number + 1)) peer=169.254.$((233 - side)).$((number + 1))
+    local prefix=${order[tunnel]:-169.254}
+    outer=$peer own=$prefix.$((232 + side)).$((number + 1)) peer=$prefix.$((233 - side)).$((number + 1))
     create_tunnel "$outer" "$own" "$peer" || return
   elif [[ $(ip -o address) != *" $own/"* ]]; then
     # The cluster knows this machine by a name, or by an address that is translated.
@@ -781,7 +793,7 @@ converge_secondary() {
 }
 
 converge() {
-  local link="${order[encrypted]} ${order[address]:-} ${order[peer]} ${order[peer_copy]} ${order[secret]}" discards=no
+  local link="${order[encrypted]} ${order[address]:-} ${order[peer]} ${order[peer_copy]} ${order[secret]}${order[tunnel]}" discards=no
   [[ ${order[role]} == primary || ${order[mode]} == paired ]] || discards=yes
   store_record
   observe
