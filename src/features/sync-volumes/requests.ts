@@ -77,7 +77,7 @@ async function checkResize(leader: Leader, unit: Unit): Promise<string | undefin
   for (const copy of [volume.primary, volume.secondary ?? []].flat()) {
     const most = largestSize(name, copy, seen);
     if (most === undefined)
-      warning = `the room on machine ${copy.machine} is unknown, because it does not respond`;
+      warning = `the room on machine ${copy.machine} is unknown, because it does not respond; without that room, it cannot keep its copy`;
     if (most === undefined || most >= bytes) continue;
     const lack = `machine ${copy.machine} has room for ${formatSize(Math.max(most, volume.bytes))} in /var/lib`;
     const other = copy === volume.secondary ? largerSecondary(view, volume, bytes, seen) : undefined;

@@ -41,7 +41,12 @@ async function runEngine(connection: Connection, args: readonly string[], stdin 
   return (await runScript(connection, { ...script, failure: { code: "volume-unavailable" } })).stdout;
 }
 
-export function encodeOrder({ machines }: ClusterState, volume: SyncVolume, order: Order): string {
+export function encodeOrder(
+  { machines }: ClusterState,
+  volume: SyncVolume,
+  order: Order,
+  canGrow: boolean,
+): string {
   const { epoch, unit, number, bytes, secret, isEncrypted } = volume;
   const { role, mode, copy, isMounted } = order;
   const peer = machines.get(order.peer?.machine ?? "")?.address;
@@ -51,7 +56,7 @@ export function encodeOrder({ machines }: ClusterState, volume: SyncVolume, orde
     mount: isMounted ? "yes" : "no",
     address: machines.get(copy.machine)?.address,
     ...(peer && { peer, peer_copy: order.peer?.id }),
-    full: volume.isFull ? "yes" : "no",
+    full: canGrow ? "no" : "yes",
     encrypted: isEncrypted ? "yes" : "no",
     ...(volume.tunnelPrefix && { tunnel: volume.tunnelPrefix }),
     record: Buffer.from(JSON.stringify(volume)).toString("base64"),

@@ -9,6 +9,7 @@ import { layoutForVolume } from "../../../src/features/datasets/decisions/layout
 import { datasetInVolume } from "../../../src/features/datasets/options/data.ts";
 import { derivedUnitsFor } from "../../../src/features/datasets/scripts/derived-units.ts";
 import { establish } from "../../../src/features/sync-volumes/decisions/establish.ts";
+import { canGrowAhead } from "../../../src/features/sync-volumes/decisions/size.ts";
 import { describeVolume } from "../../../src/features/sync-volumes/decisions/status.ts";
 import { decideVolume } from "../../../src/features/sync-volumes/decisions/volume.ts";
 import { parseReport } from "../../../src/features/sync-volumes/scripts.ts";
@@ -99,6 +100,27 @@ test("a secondary without room is replaced, and kept until its successor is comp
     assert.equal([secondary.machine, retired[0].machine, bytes], ["c", "b", 3 * GIB]);
   assert.is(decide({ report: filled(0.1), free: { b: 0 } }), undefined, "nothing needs the room");
   assert.is(decide({ report: filled(0.75), free: { ...free, a: 1.4 } }), undefined, "too little is gained");
+});
+
+test("a forecast gives up no copy, outgrows no absent one, and leaves room on the disks", () => {
+  const report = `${filled(0.3)}\nincoming ${9 * GIB}`;
+  const alone = { ...mirrored, phase: "alone" };
+  const absent = (text) => ({ report: `${text}\npeer_disk unknown`, records: { a: alone } });
+  assert.is(decide({ report, free: { b: 1 } }), undefined);
+  assert.is(decide(absent(report), alone), undefined);
+  assert.equal(decide(absent(filled(0.75)), alone), { bytes: 3 * GIB });
+  assert.equal(decide({ report, free: { a: 7.25 } }), { bytes: 6 * GIB });
+  const isAwaited = (seen, volume = mirrored) => canGrowAhead(name, volume, observed(seen));
+  assert.ok(isAwaited({ report }) && isAwaited({ free: { a: 7.25 } }, { ...mirrored, bytes: 6 * GIB }));
+  assert.not(isAwaited({ report, free: { b: 1 } }) || isAwaited(absent(report), alone));
+});
+
+test("a size that the primary could not allocate is withdrawn, unless it has been reached", () => {
+  const report = `${filled(0.75)}\nproblem no room`;
+  assert.equal(decide({ report, free: { a: 5 } }, { ...mirrored, bytes: 9 * GIB }), { bytes: 2 * GIB });
+  assert.equal(decide({ report: `bytes ${9 * GIB + 4096}\nused 1\navailable ${8 * GIB}` }), {
+    bytes: 9 * GIB,
+  });
 });
 
 test("only a change of the size needs no restart", () => {

@@ -58,6 +58,13 @@ await_volume() {
   fail restore-no-volume "the volume is not mounted at ${1%/*}: see flotillactl data list"
 }
 
+# A hook may add any amount of data, so the volume gets its usual margin, and grows by itself again.
+expect_more_data() (
+  volume=${BACKUP_DIRECTORY%/*}
+  grow_volume_for $(($(stat -f -c '(%b - %a) * %S / 2' "$volume"))) 2>/dev/null || echo "warning: the volume has little room for the restore hook" >&2
+  rm -f "/run/flotilla-sync/${volume##*/}.wanted"
+)
+
 # grow_volume_for BYTES asks the leader to grow the synchronous volume of the dataset, and fails if that does not happen.
 # Until the calling program ends, the volume does not grow further for these bytes.
 grow_volume_for() (

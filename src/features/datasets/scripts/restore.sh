@@ -132,6 +132,7 @@ replace_directory() {
   fi
   each_path complete_path "$restored"
   [ ! -L "$staging$first" ] || fail backup-link "the snapshot contains only a symbolic link at $first"
+  if [ -n "${RESTORE_AFTER:-}" ] && is_in_volume "$directory"; then expect_more_data; fi
   (
     mkdir -p "$staging$first"
     cd "$staging$first" || exit

@@ -7,6 +7,7 @@ import type { MachineLink } from "../../../core/machine/link.ts";
 import { describeError } from "../../../util/error.ts";
 import { linkTo } from "../../datasets/controller/hooks.ts";
 import type { FullReport, StoredCopy, Survey } from "../decisions/observations.ts";
+import { canGrowAhead } from "../decisions/size.ts";
 import { deletableCopies, type Order, orderFor } from "../decisions/transitions.ts";
 import { encodeOrder, engineFile, listeners, parseReport, parseSurvey, watcherFile } from "../scripts.ts";
 import type { SyncVolume } from "../state.ts";
@@ -164,8 +165,9 @@ async function sendOrder(
   const beganMs = clock.now();
   session.turns.set(name, turn);
   try {
+    const canGrow = canGrowAhead(name, volume, leader.syncVolumes.observe(name));
     const report = parseReport(
-      await run(leader, session, ["apply", name], encodeOrder(view.state, volume, order)),
+      await run(leader, session, ["apply", name], encodeOrder(view.state, volume, order, canGrow)),
     );
     session.reports.set(name, report);
     const isSteady = report.peerDisk === "current" && order.isMounted === (report.mount === "yes");

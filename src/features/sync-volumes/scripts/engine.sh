@@ -33,7 +33,7 @@ context=order number=
 #   alone       the permission to write alone       link        the connection's endpoints and parameters
 #   abandoned   see abandon                         retry       when a failed disk may be attached again
 #   task        PID and name of the detached task   outcome     the problems of the last task
-#   incoming    BYTES UNTIL, from watch.sh          full        the leader cannot enlarge the volume
+#   incoming    BYTES UNTIL, from watch.sh          full        the volume cannot grow ahead of a load
 select_volume() { name=$1 state=$run/volumes/$1 device=$run/volumes/$1/device mount_point=$mounts/$1; }
 
 die() {
@@ -611,6 +611,10 @@ grow_volume() {
   local option tries
   # The device grows only once the peer has enlarged its file, too.
   for ((tries = 0; tries < 6; tries++)); do
+    # A resize waits for all pending writes, and meanwhile blocks the commands that end a suspension. If the peer has died, this
+    # write waits instead.
+    attempt "write to $mount_point" touch -c "$mount_point" && attempt "write to $mount_point" sync "$mount_point" || return
+    observe
     if is_connected; then option=--assume-clean; else option=--assume-peer-has-space; fi
     has_spare_capacity || attempt "enlarge the volume" drbdsetup resize "$minor" $option || return
     await 50 has_spare_capacity || continue
@@ -879,8 +883,8 @@ fence_peer() {
   notify &
   ! may_write_alone || exit 7
   is_suspended || exit 1
-  # See may_connect.
-  context=disconnect disconnect &
+  # See may_connect. A resize that was under way blocks the disconnection.
+  (context=disconnect && { disconnect || is_resumed || remove_tunnel; }) &
   # The disconnection makes DRBD call a second handler, which need not poll as well.
   exec 8>"$state/fence-lock"
   flock 8

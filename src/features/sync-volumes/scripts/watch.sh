@@ -22,19 +22,21 @@ measure() { # $size, $used and $available
   size=$((blocks * block)) used=$(((blocks - free) * block)) available=$((free * block)) measured=$written
 }
 
+# XFS reserves up to a file's size behind an append, so only bytes that were also written count.
 added_within() { # HUNDREDTHS: $added
-  local at
+  local at bytes
   added=0
   for at in "${!usage[@]}"; do
-    if ((at < now - 1000)); then unset "usage[at]"
-    elif ((at >= now - $1 && used - usage[at] > added)); then added=$((used - usage[at])); fi
+    bytes=$((used - usage[at] < written - writes[at] ? used - usage[at] : written - writes[at]))
+    if ((at < now - 1000)); then unset "usage[at]" "writes[at]"
+    elif ((at >= now - $1 && bytes > added)); then added=$bytes; fi
   done
 }
 
 # A load is expected to bring twice as much again as in the last ten seconds. The leader's threshold includes the log of 64 MiB.
 request_growth() {
   added_within 1000
-  ((10 * (used + 64 * mib + 2 * added) > 7 * (size + 64 * mib))) && [ ! -e "$state/full" ] || return
+  ((10 * (used + 64 * mib + 2 * added) > 7 * (size + 64 * mib))) || return
   echo "$((2 * added)) $((now + 1000))" >"$state/incoming"
   ((size != requested_size || now > requested_at + 500)) || return 0
   requested_size=$size requested_at=$now
@@ -48,28 +50,33 @@ pause_until_grown() (
   eval "export $(systemctl show -P Environment -- "flotilla-restore@$unit")"
   read -r incoming _ <"$state/incoming"
   deadline=$((now + 3000))
+  # The watchdog keeps counting during the pause, and up to half of its time may have passed.
+  watchdog=$(systemctl show -P WatchdogUSec -- "$unit")
+  if [[ $watchdog == [1-9]* && $(LC_ALL=C systemd-analyze timespan "$watchdog") =~ s:\ ([0-9]+) ]]; then
+    ((BASH_REMATCH[1] / 30000 > 3000)) || deadline=$((now + BASH_REMATCH[1] / 30000))
+  fi
   echo "$incoming $deadline" >"$state/incoming"
   pause
   while measure && ((size == paused_size && now < deadline)) && [ ! -e "$state/full" ]; do tick; tick; done
   resume
 )
 
-usage=() requested_size=0 requested_at=0 paused_size=0
+usage=() writes=() requested_size=0 requested_at=0 paused_size=0
 tick
 measure
 while :; do
   before=$now
   tick
   # An import or a restore announces its size itself.
-  if read -r _ pid 2>/dev/null <"$run/$name.wanted" && [ -e "/proc/$pid" ]; then usage=() used=; continue; fi
+  if read -r _ pid 2>/dev/null <"$run/$name.wanted" && [ -e "/proc/$pid" ]; then usage=() writes=() used=; continue; fi
   [ -n "$used" ] || measure
   ((written - measured >= 8 * mib || written < measured)) || continue
-  usage[before]=$used
+  usage[before]=$used writes[before]=$measured
   measure
   request_growth || continue
   added_within 200
   # Once for each size, so that a volume that cannot grow does not keep its service waiting.
-  ((available < 3 * added && size != paused_size)) || continue
+  if ((available >= 3 * added || size == paused_size)) || [ -e "$state/full" ]; then continue; fi
   paused_size=$size
   pause_until_grown
   : >"$state/incoming"
