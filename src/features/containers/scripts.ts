@@ -6,11 +6,12 @@ import { FlotillaError } from "../../util/error.ts";
 import { shellScript } from "../../util/shell-script.ts";
 import { withPodmanFlags, withQuadletKeys } from "./decisions/podman-flags.ts";
 import { parseGenerated, type QuadletFile, serviceOf } from "./options.ts";
-import { withBridges } from "./scripts/bridges.ts";
+import { withAddedSteps } from "./scripts/added-steps.ts";
+import { bridgeAdmission } from "./scripts/bridges.ts";
 import { maintainFirewall } from "./scripts/firewall.ts";
 import { imageInstaller } from "./scripts/image.ts";
-import { withPruneRecovery } from "./scripts/pruned.ts";
-import { withStaleNetworkRemoval } from "./scripts/stale-networks.ts";
+import { pruneRecovery } from "./scripts/pruned.ts";
+import { staleNetworkRemoval } from "./scripts/stale-networks.ts";
 import { withSuppliedScript } from "./scripts/supplied-script.ts";
 
 /** Where distributions put podman's generator. */
@@ -120,9 +121,10 @@ export const hooks: ScriptHooks = {
   operations,
   bundleInstaller: imageInstaller,
   extendUnit: (view, stored, machine) => {
-    let record = withSuppliedScript(stored, view.catalog.get(stored.name)?.flotilla.image);
-    record = withStaleNetworkRemoval(view, record, machine);
-    record = withBridges(view, record, machine);
-    return { record: withPruneRecovery(view, record) };
+    const record = withSuppliedScript(stored, view.catalog.get(stored.name)?.flotilla.image);
+    const steps = [staleNetworkRemoval, bridgeAdmission, pruneRecovery].map((of) =>
+      of(view, stored, machine),
+    );
+    return { record: steps.reduce(withAddedSteps, record) };
   },
 };

@@ -3,19 +3,19 @@
 
 import { BlockList, isIP, isIPv6 } from "node:net";
 import type { UnitRecord } from "../../../core/cluster/state.ts";
-import { filesDirectory, unitDirectory } from "../../../core/lease/paths.ts";
+import { unitDirectory } from "../../../core/lease/paths.ts";
 import type { View } from "../../../core/schedule/view.ts";
-import { dropInMode, wholeText } from "../../../core/unit/attachment.ts";
+import { wholeText } from "../../../core/unit/attachment.ts";
 import { parseWithDropIns } from "../../../core/unit/file.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import { scriptVersion, shellScript } from "../../../util/shell-script.ts";
+import { shellScript } from "../../../util/shell-script.ts";
+import { type AddedSteps, dropInOf } from "./added-steps.ts";
 
 /** The names that Podman and Docker give their bridges. bash reads this expression too. */
 export const containerBridge = /^((cni-)?podman[0-9]+|docker0|br-[0-9a-f]{12})$/;
 
-/** It follows the user's drop-ins, which may reset the list. */
-const DROP_IN = "zy-flotilla-bridges.conf";
-const SCRIPT = "flotilla-bridges.sh";
+const NAME = "bridges";
+const DROP_IN = dropInOf(NAME);
 const WATCHER = "flotilla-bridges.service";
 
 /** The text of a file on a machine, without the subnets that the machine itself has appended. */
@@ -48,28 +48,23 @@ export function unlistedAmong({ name, text, attachments }: Unit, addresses: read
 /** An address in the default network of Podman, and one in that of Docker. */
 const defaultBridges = ["10.88.0.1", "172.17.0.1"];
 
-/**
- * Adds a drop-in that admits the machine's container bridges to a service with a Port= that admits the machine, but not them. The
- * files are not stored, so the unit's definition does not change and it does not restart.
- */
-export function withBridges({ state, catalog }: View, record: UnitRecord, machine: string): UnitRecord {
+/** Admits the machine's container bridges to a service with a Port= that admits the machine, but not them. */
+export function bridgeAdmission(
+  { state, catalog }: View,
+  record: UnitRecord,
+  machine: string,
+): AddedSteps | undefined {
   const { name, text, files = [] } = record;
   const address = state.machines.get(machine)?.address ?? "";
-  if (!catalog.get(name)?.flotilla.ports.length || !isIP(address)) return record;
-  if (!wholeText(text, files).includes("IPAddressAllow")) return record;
+  if (!catalog.get(name)?.flotilla.ports.length || !isIP(address)) return undefined;
+  if (!wholeText(text, files).includes("IPAddressAllow")) return undefined;
   const allowed = allowedBy(record);
   if (!allowed.check(address, familyOf(address)) || defaultBridges.every((one) => allowed.check(one)))
-    return record;
+    return undefined;
   const values = { BRIDGE: containerBridge.source, UNITS: unitDirectory, DROP_IN, WATCHER };
-  const script = shellScript("features/containers/scripts/bridges.sh", values);
-  const dropIn = `[Service]\nExecStartPost=-+/bin/bash ${filesDirectory}/%n/${SCRIPT} start\n`;
   return {
-    ...record,
-    files: [
-      ...files,
-      { kind: "file", name: SCRIPT, text: script, mode: 0o600, isSecret: false },
-      { kind: "drop-in", name: DROP_IN, text: dropIn, mode: dropInMode, isSecret: false },
-    ],
-    filesVersion: (record.filesVersion ?? 0) + scriptVersion(script + dropIn),
+    name: NAME,
+    script: shellScript("features/containers/scripts/bridges.sh", values),
+    lines: (path) => [`ExecStartPost=-+/bin/bash ${path} start`],
   };
 }

@@ -1,22 +1,18 @@
 import type { UnitRecord } from "../../../core/cluster/state.ts";
-import { filesDirectory } from "../../../core/lease/paths.ts";
 import type { View } from "../../../core/schedule/view.ts";
-import { dropInMode } from "../../../core/unit/attachment.ts";
 import { overlap } from "../../../core/unit/claim.ts";
 import { shellScript } from "../../../util/shell-script.ts";
-
-const DROP_IN = "zy-flotilla-stale-networks.conf";
-const SCRIPT = "flotilla-stale-networks.sh";
+import type { AddedSteps } from "./added-steps.ts";
 
 /**
- * Podman keeps a network on disk, so its subnet stays occupied after its unit has failed over. This drop-in removes such networks
- * before one that overlaps them is created. It is not stored, so nothing restarts.
+ * Podman keeps a network on disk, so its subnet stays occupied after its unit has failed over. This step removes such networks
+ * before one that overlaps them is created.
  */
-export function withStaleNetworkRemoval(
+export function staleNetworkRemoval(
   { catalog, homeOf }: View,
   record: UnitRecord,
   machine: string,
-): UnitRecord {
+): AddedSteps | undefined {
   const claims = catalog.get(record.name)?.claims.filter(({ object }) => object !== undefined) ?? [];
   const networks = claims.flatMap((claim) =>
     catalog
@@ -24,15 +20,10 @@ export function withStaleNetworkRemoval(
       .filter((rival) => homeOf(rival) !== machine && !catalog.globals.has(rival))
       .flatMap((rival) => catalog.get(rival)?.claims.find((other) => overlap(claim, other))?.object ?? []),
   );
-  if (networks.length === 0) return record;
-  const script = shellScript("features/containers/scripts/stale-networks.sh");
-  const step = `ExecStartPre=-/bin/sh ${filesDirectory}/%n/${SCRIPT} ${[...new Set(networks)].sort().join(" ")}`;
+  if (networks.length === 0) return undefined;
   return {
-    ...record,
-    files: [
-      ...(record.files ?? []),
-      { kind: "file", name: SCRIPT, text: script, mode: 0o600, isSecret: false },
-      { kind: "drop-in", name: DROP_IN, text: `[Service]\n${step}\n`, mode: dropInMode, isSecret: false },
-    ],
+    name: "stale-networks",
+    script: shellScript("features/containers/scripts/stale-networks.sh"),
+    lines: (path) => [`ExecStartPre=-/bin/sh ${path} ${[...new Set(networks)].sort().join(" ")}`],
   };
 }

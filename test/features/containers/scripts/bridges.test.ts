@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import type { UnitRecord } from "../../../../src/core/cluster/state.ts";
 import type { View } from "../../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
-import { withBridges } from "../../../../src/features/containers/scripts/bridges.ts";
+import { bridgeAdmission } from "../../../../src/features/containers/scripts/bridges.ts";
 
 function isExtended(address: string, lists: readonly string[], options = "Port=db:5432"): boolean {
   const name = "db.service";
@@ -14,9 +14,7 @@ function isExtended(address: string, lists: readonly string[], options = "Port=d
     state: { machines: new Map([["m", { address }]]) },
     catalog: new Map([[name, parseUnit(name, text)]]),
   };
-  const record = withBridges(view as unknown as View, { name, text } as UnitRecord, "m");
-  assert.is(record.text, text);
-  return record.files !== undefined;
+  return bridgeAdmission(view as unknown as View, { name, text } as UnitRecord, "m") !== undefined;
 }
 
 test("a service that admits its machine gets the drop-in for the bridges", () => {

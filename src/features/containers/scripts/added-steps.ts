@@ -1,0 +1,31 @@
+import type { UnitRecord } from "../../../core/cluster/state.ts";
+import { filesDirectory } from "../../../core/lease/paths.ts";
+import { dropInMode } from "../../../core/unit/attachment.ts";
+import { scriptVersion } from "../../../util/shell-script.ts";
+
+/** Commands that the leader adds to a service. They are not stored, so its definition does not change and it does not restart. */
+export interface AddedSteps {
+  readonly name: string;
+  readonly script: string;
+  /** The lines for [Service], given the path of the script on the machine. */
+  lines(path: string): readonly string[];
+}
+
+/** It follows the user's drop-ins, which may reset a list. */
+export const dropInOf = (name: string): string => `zy-flotilla-${name}.conf`;
+
+export function withAddedSteps(record: UnitRecord, steps: AddedSteps | undefined): UnitRecord {
+  if (!steps) return record;
+  const { name, script, lines } = steps;
+  const file = `flotilla-${name}.sh`;
+  const dropIn = `[Service]\n${lines(`${filesDirectory}/%n/${file}`).join("\n")}\n`;
+  return {
+    ...record,
+    files: [
+      ...(record.files ?? []),
+      { kind: "file", name: file, text: script, mode: 0o600, isSecret: false },
+      { kind: "drop-in", name: dropInOf(name), text: dropIn, mode: dropInMode, isSecret: false },
+    ],
+    filesVersion: (record.filesVersion ?? 0) + scriptVersion(script + dropIn),
+  };
+}
