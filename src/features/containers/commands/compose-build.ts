@@ -1,5 +1,5 @@
 import { spawn } from "node:child_process";
-import { writeFileSync } from "node:fs";
+import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import type { Client } from "../../../api/client/client.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
@@ -7,9 +7,10 @@ import { showProgress } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { supports } from "../../../core/format.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import { planBuilds } from "../decisions/compose/build-plan.ts";
 import type { Conversion } from "../decisions/compose/convert.ts";
 import type { Finding } from "../decisions/compose/findings.ts";
-import type { Build } from "../decisions/compose/images.ts";
+import { type Build, dockerfileNames } from "../decisions/compose/images.ts";
 import {
   choosePlatform,
   constraintsIn,
@@ -64,14 +65,27 @@ export async function buildImages(
     platform === undefined || platform === native
       ? []
       : [`--label=flotilla.platform=${platform}`, `--platform=${platform}`];
-  for (const build of builds) {
-    const options = [...build.options, ...(open.includes(build) ? added : [])];
+  for (const { build, tags } of planBuilds(builds, (one) => readDockerfile(one, directories))) {
+    const options = [
+      ...[...tags].map((tag) => `--tag=${tag}`),
+      ...build.options,
+      ...(open.includes(build) ? added : []),
+    ];
     await buildImage(engine, { ...build, options }, directories, signal);
   }
   return builds.flatMap((build): Finding[] => {
     const message = build === open[0] ? warning : emulationWarning(machines, explicitPlatform(build) ?? "");
     return message ? [{ kind: "warning", at: build.at, message }] : [];
   });
+}
+
+/** Empty if there is none, which the engine reports. */
+function readDockerfile({ inline, dockerfile, context }: Build, { directory }: Directories): string {
+  const paths = dockerfile ? [dockerfile] : dockerfileNames.map((name) => join(context, name));
+  const found = paths
+    .map((path) => resolve(directory, path))
+    .find((path) => statSync(path, { throwIfNoEntry: false })?.isFile());
+  return inline ?? (found ? readFileSync(found, "utf8") : "");
 }
 
 const explicitPlatform = ({ options }: Build): string | undefined =>
@@ -123,7 +137,6 @@ async function buildImage(
     inline === undefined ? dockerfile && resolve(directory, dockerfile) : join(scratch, ".Dockerfile");
   if (file && inline !== undefined) writeFileSync(file, inline);
   const words = [
-    `--tag=${image}`,
     ...(file ? [`--file=${file}`] : []),
     ...options,
     ...[...otherContexts].map(([name, path]) => `--build-context=${name}=${resolve(directory, path)}`),

@@ -8,6 +8,8 @@ import { forms, type Value } from "./values.ts";
 /** An image that is built on this host. Paths are relative to the project's directory. */
 export interface Build {
   readonly image: string;
+  /** The name that Compose would give the image, by which other builds can start from it. */
+  readonly alias: string;
   /** The image of a registry that would make the build unnecessary. */
   readonly published?: string;
   readonly at: string;
@@ -36,10 +38,15 @@ export function qualify(image: string): string {
   return /[.:]|^localhost$/.test(first) ? image : `docker.io/${image}`;
 }
 
+export const isSameImage = (one: string, other: string): boolean =>
+  qualify(one).replace(/:latest$/, "") === qualify(other).replace(/:latest$/, "");
+
+export const dockerfileNames = ["Dockerfile", "Containerfile", "dockerfile"];
+
 /** The Dockerfile that a build would read. Undefined if there is none. */
 function dockerfileOf(files: Project["files"], build: Value): string | undefined {
   const given = build.get("dockerfile").texts();
-  return (given.length > 0 ? given : ["Dockerfile", "Containerfile", "dockerfile"])
+  return (given.length > 0 ? given : dockerfileNames)
     .map((name) => pathFrom(build.get("context").text() ?? ".", name))
     .find((path) => exists(files, path) !== false);
 }
@@ -94,10 +101,10 @@ const isPulled = ({ pulledImages = [] }: Project["files"], service: Value): bool
 export function imageOf({ name: project, services, files }: Project, name: string, service: Value): string {
   if (isBuilt(files, service)) return builtImageOf(project, name);
   const image = service.get("image").required([/^[a-z\d][\w./:@-]*$/i, "the name of an image"]) ?? "none";
-  const plain = (text = ""): string => qualify(text).replace(/:latest$/, "");
   const [builder] =
-    [...services].find(([, one]) => plain(one.get("image").text()) === plain(image) && isBuilt(files, one)) ??
-    [];
+    [...services].find(
+      ([, one]) => isSameImage(one.get("image").text() ?? "", image) && isBuilt(files, one),
+    ) ?? [];
   return builder === undefined ? qualify(image) : builtImageOf(project, builder);
 }
 
@@ -180,6 +187,7 @@ export function buildOf(project: Project, name: string, service: Value): Build |
   };
   return {
     image: builtImageOf(project.name, name),
+    alias: service.get("image").text() || `${project.name}-${name}`,
     ...(published && { published }),
     at: build.at,
     ...paths,
