@@ -62,6 +62,7 @@ export const introducedIn = {
   "tunnel-prefix": 13,
   "lost-writes": 13,
   repairs: 13,
+  "replica-moves": 13,
   "volume-disk-errors": 13,
   "proxy-authority": 13,
   "unfinished-rollbacks": 13,

@@ -94,6 +94,7 @@ export const order: Order = {
     "publishedPorts",
     "applies",
     "repairs",
+    "pools",
   ],
   options: [
     "Exclusive",

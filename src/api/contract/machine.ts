@@ -91,6 +91,18 @@ const poolView = z.union([
     freeBytes: z.number(),
     metadataUsedBytes: z.number(),
     metadataFreeBytes: z.number().describe("the space that the metadata of btrfs can still take"),
+    datasets: z
+      .array(
+        z.strictObject({
+          name: z.string(),
+          bytes: z.number().describe("all of its space in this pool; shared blocks count once"),
+          snapshotBytes: z.number().describe("the part that only snapshots hold"),
+          setAsideBytes: z.number().describe("the part that only set-aside directories hold"),
+          overwrittenBytes: z.number().describe("the overwritten parts of files that btrfs cannot free yet"),
+        }),
+      )
+      .optional()
+      .describe("largest first; measured only while the pool is short of space or a replication fails"),
   }),
   z.strictObject({ state: z.literal("unmounted") }),
   z.strictObject({ state: z.literal("unknown"), error: z.string() }),

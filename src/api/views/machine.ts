@@ -10,6 +10,7 @@ import { parseHostKey } from "../../core/machine/ssh/host-key.ts";
 import type { ClusterMember, MemberHealth } from "../../core/raft/consensus.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { descriptionOf, leftStateOf } from "../../features/datasets/decisions/data-loss.ts";
+import { viewPool } from "../../features/datasets/routes/pool.ts";
 import type { LeftBehind } from "../contract/common.ts";
 import type { MachineRole, MachineStatus, MachineView } from "../contract/machine.ts";
 import type { MemberView } from "../contract/member.ts";
@@ -80,7 +81,7 @@ export function viewMachine(
       lateRenewal: { afterMs: late.afterMs, ttlMs: late.ttlMs, suggestedTtlMs: suggestTtlMs(late) },
     }),
     ...(controller?.frozenDirectories?.length && { frozenDirectories: controller.frozenDirectories }),
-    ...(controller?.pool && { pool: controller.pool }),
+    ...(controller?.pool && { pool: viewPool(controller.pool, controller.poolUsage) }),
     ...(view.state.rebootTurn?.machine === id && isLockOverdue(situation()) && { isRebootOverdue: true }),
   };
 }

@@ -45,6 +45,7 @@ import { sleep } from "../../util/clock.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { projectsAmong } from "../containers/options/compose.ts";
 import { type DataLoss, dataLossesOf, isAcceptableLoss } from "../datasets/decisions/data-loss.ts";
+import { whyNoRoom } from "../datasets/decisions/pool-space.ts";
 import { whyUnchecked } from "../datasets/decisions/replica-checks.ts";
 import { isInSync } from "../datasets/decisions/replica-set.ts";
 import { replicaSetOf } from "../replica-sets/decisions/hooks.ts";
@@ -258,7 +259,10 @@ function viewGroup(
   const problems = inspections?.problems(units, to ?? "") ?? new Map<string, string>();
   const start = to === undefined ? undefined : inspections?.start(units, from, to);
   const unchecked = data.flatMap(({ kind, unit }) => (kind === "writes" && whyUnchecked(view, unit)) || []);
-  const obstacles = [...(start?.obstacles ?? []), ...unchecked];
+  const withoutRoom = data.flatMap(
+    ({ kind, unit }) => (kind === "writes" && whyNoRoom(leading.leader.situation(), unit)) || [],
+  );
+  const obstacles = [...(start?.obstacles ?? []), ...unchecked, ...withoutRoom];
   const replicas = to === undefined ? replicasLeft(present, units) : undefined;
   const failsOver =
     to !== undefined && problems.size === 0 && obstacles.length === 0 && data.every(isAcceptableLoss);

@@ -222,6 +222,9 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     readPlatform: async () => "linux/amd64",
     findFrozenDirectories: async () => [],
     inspectPool: async () => undefined,
+    measurePool: async () => new Map(),
+    hasReplica: async () => true,
+    trimSnapshots: async () => {},
     mountUsers: async () => [...users],
     askResolver: async () => parseResolver(""),
     advanceStamp: (timer, recordedMs = 0) =>

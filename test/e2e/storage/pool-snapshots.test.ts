@@ -93,6 +93,10 @@ test("a pool that is half full keeps the snapshots that the standby lacks", asyn
   const names = async (): Promise<string[]> => (await shell(home, `ls ${COPIES}`)).trim().split("\n");
   const [oldest] = await names();
   await shell(standby, `cd ${COPIES}; btrfs subvolume delete ${oldest}/data; rm -r ${oldest}`);
+  // A history that takes no space would be kept.
+  await write(home, `${DATA}/table`, 10);
+  await replicate(home, standby);
+  await write(home, `${DATA}/table`, 10);
   await write(home, `${POOL}/other`, 220);
   await replicate(home, standby);
   assert.equal((await names()).slice(0, -1), [oldest]);
@@ -124,9 +128,9 @@ test("while transfers fail, the service gets the space of its snapshots, and rep
   for (const name of ["other", "more"]) {
     await write(home, `${POOL}/${name}`, (await freeMb(home)) - 30);
     assert.not.ok(await tryBackup());
-    if ((await shell(home, `ls -A ${COPIES}`)) === "") break;
+    if ((await shell(home, `find ${COPIES} -mindepth 1 -maxdepth 1 -type d`)) === "") break;
   }
-  assert.is(await shell(home, `ls -A ${COPIES}`), "");
+  assert.is(await shell(home, `find ${COPIES} -mindepth 1 -maxdepth 1 -type d`), "");
   await write(home, `${DATA}/new`, 50);
   await shell(standby, `rm ${POOL}/other`);
   await replicate(home, standby);

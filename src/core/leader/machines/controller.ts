@@ -62,10 +62,11 @@ export interface MachineController extends ObservedMachine {
 
 /** The mutable observations of a machine. */
 type Observation = {
-  -readonly [Key in
-    | keyof Omit<ObservedMachine, "lease" | "unitProblem" | "unitProblemCode">
-    | "link"]: MachineController[Key];
-};
+  -readonly [Key in keyof Omit<
+    ObservedMachine,
+    "lease" | "unitProblem" | "unitProblemCode"
+  >]: MachineController[Key];
+} & { link: MachineController["link"] };
 
 const initialObservation = (keptSinceMs: number): Observation => ({
   phase: "connecting",

@@ -36,6 +36,7 @@ import { commitsSnapshots } from "../scripts/supplied-programs.ts";
 import { pinHoldersOf } from "../state/pins.ts";
 import { followLostWrites } from "./lost-writes.ts";
 import { secureData } from "./moves.ts";
+import { followPools } from "./pools.ts";
 import { followSnapshotCosts } from "./snapshot-costs.ts";
 import { followWalArchives } from "./wal-archives.ts";
 
@@ -412,6 +413,7 @@ export const hooks: ControllerHooks = {
       create: (leader) => createRecoveryController(leader, leader.plannedMoves, decideDataReturn),
     },
     { label: "datasets", watches: ["units", "machines"], create: createDatasets },
+    { label: "pools", watches: ["machines"], create: followPools },
   ],
   prepareMove: secureData,
 };

@@ -15,6 +15,7 @@ import type { DatasetPaths, NewestData, Superseded } from "../state/dataset.ts";
 import { pinHoldersOf } from "../state/pins.ts";
 import { declaredPaths, maxDataLossMs } from "./data-loss.ts";
 import { whyWaiting } from "./placement.ts";
+import { lacksRoom, type Pools } from "./pool-space.ts";
 import { specOf } from "./spec.ts";
 
 /** A move or a stop interrupts an archive run just before it stops the service. That is no failure. */
@@ -161,7 +162,7 @@ function decideReplication(
   // decideStandby handles a standby that is down.
   if (!copy || state.machines.get(copy.machine)?.status !== "up") return {};
   if (startedAt - Math.max(backup.failingSince, copy.since) < FAILING_MS_MAX) return {};
-  const machine = nextStandby(view, unit, dataset);
+  const machine = nextStandby({ view, machines }, unit, dataset);
   if (machine === undefined || machine === copy.machine) return {};
   return { task: { kind: "replace-standby", unit, number: copy.number, machine } };
 }
@@ -170,7 +171,7 @@ function decideReplication(
  * The machines that may keep the replica of a service, best first. Those where a neighbour holds one of its claims come last: the
  * service cannot start there, but any other machine can restore from them.
  */
-function eligibleStandbys(view: View, unit: string): string[] {
+export function eligibleStandbys(view: View, unit: string): string[] {
   const group = view.catalog.group(unit);
   return rank(view, group)
     .inOrder.filter(({ id }) => id !== view.homeOf(unit))
@@ -180,11 +181,14 @@ function eligibleStandbys(view: View, unit: string): string[] {
     .map(({ id }) => id);
 }
 
-/** Tries each eligible machine once. If all of them fail, replication returns to the standby that has a replica. */
-function nextStandby(view: View, unit: string, { machine, copy, fallback }: NewestData): string | undefined {
+/** Tries each eligible machine with room once. If all of them fail, replication returns to the standby that has a replica. */
+function nextStandby(now: Pools, unit: string, { machine, copy, fallback }: NewestData): string | undefined {
   const excluded = [machine, copy?.machine, ...(fallback?.tried ?? [])];
-  const ids = eligibleStandbys(view, unit);
-  return ids.find((id) => !excluded.includes(id)) ?? ids.find((id) => id === fallback?.copy.machine);
+  const ids = eligibleStandbys(now.view, unit);
+  return (
+    ids.find((id) => !excluded.includes(id) && !lacksRoom(now, unit, id)) ??
+    ids.find((id) => id === fallback?.copy.machine)
+  );
 }
 
 /** No failover is possible until a new standby has a replica. The task is the backup unit to start. */
@@ -204,7 +208,7 @@ export function decideFirstRun({ view, machines }: Situation, unit: string): Ver
   return hasRun ? {} : { task: by, holdMs: FIRST_RUN_MS };
 }
 
-const backupUnitOf = ({ state, catalog }: View, unit: string): string | undefined =>
+export const backupUnitOf = ({ state, catalog }: View, unit: string): string | undefined =>
   state.backups.get(unit)?.by ?? specOf(catalog, unit).backupUnit;
 
 export interface Cleanup extends Superseded {
@@ -233,7 +237,7 @@ const REBOOT_MS = 60_000;
  * decision waits for as long as BackupMaxAge= and MaxDataLoss= allow the replica to age.
  */
 export function decideStandby(now: Situation, unit: string): Verdict<Command> {
-  const task = chooseStandby(now.view, unit);
+  const task = chooseStandby(now.view, unit, now.machines);
   const againMs = task ? remainingWaitMs(now, unit) : 0;
   return againMs > 0 ? { againMs } : task ? { task } : {};
 }
@@ -254,7 +258,11 @@ function remainingWaitMs({ view, nowMs, wallMs, suspectedSinceMs }: Situation, u
  * Chooses a new standby; undefined if none is needed. The choice invalidates earlier replicas, so it is made only while the
  * service runs with its newest data and can replicate them again.
  */
-export function chooseStandby(view: View, unit: string): CommandOf<"copy-place"> | undefined {
+export function chooseStandby(
+  view: View,
+  unit: string,
+  machines: Pools["machines"] = new Map(),
+): CommandOf<"copy-place"> | undefined {
   const { state, catalog } = view;
   const newest = state.newestData.get(unit);
   const placement = state.placements.get(unit);
@@ -265,7 +273,8 @@ export function chooseStandby(view: View, unit: string): CommandOf<"copy-place">
     return undefined;
   const host = state.machines.get(newest.copy?.machine ?? "");
   if (host && mayReturn(host) && host.status !== "lost") return undefined;
-  const [machine] = eligibleStandbys(view, unit);
+  const ids = eligibleStandbys(view, unit);
+  const machine = ids.find((id) => !lacksRoom({ view, machines }, unit, id)) ?? ids[0];
   return machine === undefined ? undefined : { kind: "copy-place", unit, stay: newest.stay, machine };
 }
 

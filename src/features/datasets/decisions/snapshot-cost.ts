@@ -53,7 +53,7 @@ export function snapshotRemedy(view: View, unit: string, hasPools: boolean): str
   const steps = [
     !isPooled &&
       !hasPools &&
-      'set pool = { size = "20G" } in cluster.toml (at least twice the size of the data)',
+      'set pool = { size = "20G" } in cluster.toml (at least three times the size of the data)',
     !isPooled && !hasPools && "run flotillactl bootstrap cluster.toml",
     !data && "replace its backup and restore units with Data= and DataStandby=yes",
     !isPooled && `run flotillactl data import ${unit} (the service is down during the copy)`,

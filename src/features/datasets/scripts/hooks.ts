@@ -8,6 +8,7 @@ import { pinsOf } from "../state/pins.ts";
 import { dataSteps, markData, noteLastPlacement, noteMissedRuns, restoreProblemPath } from "./data-marks.ts";
 import { findFrozenDirectories, watchDisks } from "./frozen-disks.ts";
 import { measureData } from "./measure.ts";
+import { hasReplica, measurePool, trimSnapshots } from "./pool-usage.ts";
 import { checkReplica, flushReplica } from "./replica-check.ts";
 import {
   authorizeReplication,
@@ -35,6 +36,9 @@ const operations = (bind: BindOperation, { checks, keyEdits }: SharedLimits) => 
     setReplicaAside: bind(setReplicaAside, deletions),
     findFrozenDirectories: bind(findFrozenDirectories),
     inspectPool: bind(inspectPool),
+    measurePool: bind(measurePool, 1),
+    hasReplica: bind(hasReplica, 1),
+    trimSnapshots: bind(trimSnapshots, deletions),
     authorizeReplication: bind(authorizeReplication, keyEdits),
   };
 };

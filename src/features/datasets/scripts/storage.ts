@@ -98,7 +98,7 @@ export async function setReplicaAside(connection: Connection, path: string): Pro
   await run(connection, ["damaged", path], DELETE_MS_MAX);
 }
 
-interface PoolSpace {
+export interface PoolSpace {
   readonly sizeBytes: number;
   readonly freeBytes: number;
   readonly metadataUsedBytes: number;
@@ -152,13 +152,6 @@ export function parsePool(output: string, stderr: string): PoolReport | undefine
     metadataUsedBytes,
     metadataFreeBytes: Math.max(0, metadata.total - metadataUsedBytes + unallocated / metadata.copies),
   };
-}
-
-declare module "../../../core/leader/machines/controller.ts" {
-  interface MachineController {
-    /** Its pool as last inspected; undefined: it has none, or is not connected. */
-    pool?: PoolReport | undefined;
-  }
 }
 
 /** The first inspection waits, because a new leader has more urgent work. */

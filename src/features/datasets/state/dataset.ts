@@ -289,7 +289,7 @@ export const datasetCommands = {
   "data-waiting": decision(noteWaiting, { format: 7 }),
   "data-cleaned": decision(noteCleaned, { format: 7 }),
   "lost-writes-located": decision(noteLocated, { format: 13 }),
-  "replace-standby": decision(replaceStandby, { format: 7 }),
+  "replace-standby": decision(replaceStandby, { format: ({ isForSpace }) => (isForSpace ? 13 : 7) }),
 };
 
 export const isLossAccepted = ({ acceptedIn, stay }: NewestData): boolean => (acceptedIn ?? -1) >= stay;
@@ -480,24 +480,25 @@ function noteLocated(
   }));
 }
 
-/** Replication to the standby with this number keeps failing. `machine` becomes the standby. */
+/** Replication to the standby with this number keeps failing, or its pool is short of space. `machine` becomes the standby. */
 function replaceStandby(
   ctx: ApplyContext,
-  command: { unit: string; number: number; machine: string },
+  command: { unit: string; number: number; machine: string; isForSpace?: true },
 ): Answer {
-  const { unit, number, machine } = command;
+  const { unit, number, machine, isForSpace } = command;
   const { newestData, backups, placements } = ctx.state;
   const [dataset, backup] = [newestData.get(unit), backups.get(unit)];
   const isHome = placements.get(unit)?.machine === dataset?.machine;
-  if (dataset?.copy?.number !== number || backup?.failingSince === undefined || !isHome)
+  const hasCause = isForSpace || backup?.failingSince !== undefined;
+  if (dataset?.copy?.number !== number || !backup || !hasCause || !isHome)
     return refused("stale-decision", `the replication state of ${unit} has changed`);
   const failed = dataset.copy.machine;
   const fallback = dataset.fallback ?? { copy: dataset.copy, savedAt: backup.at, tried: [] };
   const isBack = machine === fallback.copy.machine;
   backups.set(unit, { ...backup, at: isBack ? fallback.savedAt : null });
-  ctx.tell({ kind: "copy-place", unit, machine, failed });
+  ctx.tell({ kind: "copy-place", unit, machine, failed, ...(isForSpace && { isForSpace }) });
   return update(ctx, unit, () => ({
     copy: { machine, number: isBack ? fallback.copy.number : ++ctx.state.generation, since: ctx.at },
-    fallback: { ...fallback, tried: [...fallback.tried, failed] },
+    fallback: { ...fallback, tried: isForSpace ? [failed] : [...fallback.tried, failed] },
   }));
 }

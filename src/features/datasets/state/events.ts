@@ -29,8 +29,8 @@ interface DatasetEvents {
   "data-rewound":
     | (UnitOnMachine & { snapshot: string; directory: string | null })
     | (OfUnit & { template: string });
-  /** `failed` is the previous standby, if it is replaced because replication fails. */
-  "copy-place": UnitOnMachine & { failed: string | null };
+  /** `failed` is the previous standby, if it is replaced because replication fails or its pool is short of space. */
+  "copy-place": UnitOnMachine & { failed: string | null; isForSpace?: true };
   "copy-away": UnitOnMachine;
   "copy-damaged": UnitOnMachine & WithReason;
 }
@@ -60,8 +60,8 @@ export const datasetWording: Wording<keyof DatasetEvents> = {
     "template" in event
       ? `${event.template} was restored from a backup, which lacks later writes; ${keptAside}`
       : `${event.unit} was restored from snapshot ${event.snapshot} on request, without later writes; ${locateRewound(event)}`,
-  "copy-place": ({ unit, machine, failed }) =>
-    `${unit} now replicates to machine ${machine}${describeFailedStandby(failed)}`,
+  "copy-place": ({ unit, machine, failed, isForSpace }) =>
+    `${unit} now replicates to machine ${machine}${isForSpace ? `: the pool of machine ${failed} is short of space` : describeFailedStandby(failed)}`,
   "copy-away": ({ unit, machine }) =>
     `replication of ${unit} is interrupted: its standby, machine ${machine}, is lost`,
   "copy-damaged": ({ unit, machine, reason }) =>

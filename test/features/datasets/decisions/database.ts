@@ -5,6 +5,7 @@ export const [unit, saver, restorer] = ["db.service", "db-backup.service", "db-r
 
 interface Setup {
   readonly name?: string;
+  readonly directory?: string;
   /** Lines at the end of the service's [X-Flotilla] section. */
   readonly options?: string;
   /** The environment of the backup unit. */
@@ -19,12 +20,13 @@ interface Setup {
 
 export function unitsOf({
   name = "db",
+  directory = "/var/lib/db",
   options = "",
   helperOptions = "",
   backupOptions = "",
   environment = "BACKUP_STOPPED=no",
 }: Setup) {
-  const oneshot = "[Service]\nType=oneshot\nExecStart=/bin/x\nEnvironment=BACKUP_DIRECTORY=/var/lib/db\n";
+  const oneshot = `[Service]\nType=oneshot\nExecStart=/bin/x\nEnvironment=BACKUP_DIRECTORY=${directory}\n`;
   const follows = `[X-Fleet]\nMachineOf=${name}.service\n[X-Flotilla]\nExclusive=yes\n${helperOptions}\n`;
   return {
     service: `[Unit]\nRequires=${name}-restore.service\n[Service]\nExecStart=/bin/db\n[X-Flotilla]\nExclusive=yes\n${options}\n`,

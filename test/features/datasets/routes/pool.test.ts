@@ -5,6 +5,8 @@ import { findProblems } from "../../../../src/api/contract/health.ts";
 import { describeProblem } from "../../../../src/api/contract/problem.ts";
 import { createHealthMetrics } from "../../../../src/api/routes/metrics.ts";
 import { createMachineController } from "../../../../src/core/leader/machines/controller.ts";
+import { viewPool } from "../../../../src/features/datasets/routes/pool.ts";
+import { parseUsages } from "../../../../src/features/datasets/scripts/pool-usage.ts";
 import { type PoolReport, parsePool } from "../../../../src/features/datasets/scripts/storage.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
@@ -54,6 +56,17 @@ test("a pool that is short of space for data or for metadata is reported with it
   assert.match(
     problemsOf(output({ ...allocated, metadataUsed: 238, free: 0 })),
     /^pool-full .*2M left for metadata/,
+  );
+});
+
+test("a full pool names its largest datasets, with sizes that add up", () => {
+  const measured = `dataset shop\nlatest 200 200 /a\nhistory 50 200 /b\ndataset slow\ndata 900 900 /c\nunmeasured
+dataset db\ndata 625 320 /d\nlatest 0 320 /e\nset-aside 40 320 /f\ndataset tiny\ndata 1 1 /g\n`;
+  const usages = parseUsages(measured.replace(/\d+/g, (mib) => String(Number(mib) * MIB)));
+  const pool = { ...parsePool(output({ free: 20 }), ""), sizeBytes: 1000 * MIB };
+  assert.match(
+    findProblems(clusterWith(viewPool(pool, usages)))[0].detail,
+    "20M of 1000M free; used by db 665M (40M set aside, 305M overwritten but not yet freed), shop 250M (250M in snapshots), everything else 65M;",
   );
 });
 
