@@ -111,6 +111,18 @@ for (const [provider, vendor, lockStatus] of [
   });
 }
 
+withCurl("hetzner: an address is unassigned first, but only if the API demands it", async () => {
+  cloud.refusals = [
+    [422, { error: { code: "invalid_input" } }],
+    [400, {}],
+  ];
+  assert.match(await run("hetzner", "assign"), /^1 .*HTTP 400/);
+  assert.is(cloud.holder, 1);
+  cloud.needsUnassign = true;
+  assert.match(await run("hetzner", "assign"), /^0 the provider now routes/);
+  assert.equal([cloud.holder, cloud.moves], [2, [2]]);
+});
+
 withCurl("a move that never happens fails, with the last reason", async () => {
   cloud.refusals = [[429, {}, { "Retry-After": "40" }]];
   cloud.failingMoves = Number.POSITIVE_INFINITY;

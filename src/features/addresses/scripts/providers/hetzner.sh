@@ -25,7 +25,11 @@ locate() {
   extract state 'if .floating_ip.server == $server then "here" else "elsewhere" end'
 }
 
-assign() { start_action "/floating_ips/$id/actions/assign" "{\"server\":$server}"; }
+assign() {
+  start_action "/floating_ips/$id/actions/assign" "{\"server\":$server}"
+  # The API may refuse to move an address that has a holder. The next attempt then assigns it.
+  if [[ $body == *'"floating_ip_assigned"'* ]]; then start_action "/floating_ips/$id/actions/unassign" '{}'; fi
+}
 
 check() {
   local zone home blocked primary
