@@ -51,10 +51,16 @@ function unreachable(
     "endpoint-unreachable",
     `cannot reach ${place}: ${descriptions[code] ?? cause.message}`,
     {
-      hint: hints[endpoint.kind],
+      hint: connectionHint(endpoint.kind, code, process.platform),
     },
   );
 }
+
+/** Since version 15, macOS reports a missing permission as a missing route. */
+export const connectionHint = (kind: Endpoint["kind"], code: string, platform: NodeJS.Platform): string =>
+  platform === "darwin" && code === "EHOSTUNREACH"
+    ? `allow your terminal in System Settings > Privacy & Security > Local Network; ${hints[kind]}`
+    : hints[kind];
 
 const hints: Readonly<Record<Endpoint["kind"], string>> = {
   unix: "start flotillad on this host, or select a member with --endpoint https://HOST:PORT or FLOTILLACTL_ENDPOINT",
