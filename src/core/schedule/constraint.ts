@@ -285,6 +285,8 @@ export const templateOf = (name: string): string | undefined => parseUnitName(na
 
 export interface MachineCollision extends Collision {
   readonly machine: Enrolment;
+  /** False if the units may work by taking turns. */
+  readonly isCertain: boolean;
 }
 
 /** Parts of the state that a request is about to change. */
@@ -307,7 +309,11 @@ export function collisionsOf(view: View, name: string, assumed: Assumptions = {}
     .flatMap((machine) =>
       collisionsWith(view, name, machine.id, new Set([...view.placedOn(machine.id), ...catalog.globals]))
         .filter(({ unit }) => isOn(unit, machine))
-        .map((collision) => ({ ...collision, machine })),
+        .map((collision) => ({
+          ...collision,
+          machine,
+          isCertain: isCertain(view, name, collision, assumed),
+        })),
     );
 }
 
@@ -322,6 +328,34 @@ interface Collision {
   readonly claim: string;
   /** If that is a port: `80` or `53/udp`. */
   readonly port: string | undefined;
+  /** Whether both units have Port=, which reserves the port even while they do not run. */
+  readonly isReserved: boolean;
+}
+
+function isCertain(
+  { catalog, state }: View,
+  name: string,
+  collision: Collision,
+  { desired }: Assumptions = {},
+): boolean {
+  const isLaunched = (unit: string): boolean =>
+    (desired?.get(unit) ?? state.units.get(unit)?.desired) === "launched";
+  const keepsRunning = (unit: string): boolean =>
+    !catalog.get(unit)?.runsOnce && closureOf(unit, catalog.requirers).some(isLaunched);
+  return collision.isReserved || [name, collision.unit].every(keepsRunning);
+}
+
+/** Units that may take turns share a machine if both are jobs, or if the arriving one may run on no other. */
+function isTolerated(view: View, name: string, machine: string, collision: Collision): boolean {
+  if (isCertain(view, name, collision)) return false;
+  const { catalog, state } = view;
+  const isJob = (unit: string): boolean =>
+    catalog.get(unit)?.runsOnce === true || [...catalog.wanters(unit)].some((one) => one.endsWith(".timer"));
+  const rules = catalog.group(name).flatMap((unit) => catalog.get(unit)?.fleet ?? []);
+  const isAlternative = ({ id, metadata }: MachineRecord): boolean =>
+    id !== machine &&
+    rules.every((rule) => (rule.machineId ?? id) === id && !unmatchedMetadata(rule.metadata, metadata));
+  return [name, collision.unit].every(isJob) || ![...state.machines.values()].some(isAlternative);
 }
 
 const claimsOn = (view: View, unit: string, machine: string): readonly Claim[] =>
@@ -331,15 +365,24 @@ const claimsOn = (view: View, unit: string, machine: string): readonly Claim[] =
 function collisionsWith(view: View, name: string, machine: string, others: Iterable<string>): Collision[] {
   const own = claimsOn(view, name, machine);
   const firstCollision = (unit: string): Collision | undefined => {
+    let found: Collision | undefined;
     for (const held of claimsOn(view, unit, machine))
       for (const claim of own) {
         if (!overlap(claim, held)) continue;
         const common = commonPort(claim, held);
         if (common && anyFeature((hooks) => hooks.canSharePort?.(view, name, unit, common))) continue;
         const port = common && formatPort(common);
-        return { unit, option: claim.option, claim: port ? `port ${port}` : claim.title, port };
+        const isReserved = claim.option === "Port=" && held.option === "Port=";
+        if (!found || (isReserved && !found.isReserved))
+          found = {
+            unit,
+            option: claim.option,
+            claim: port ? `port ${port}` : claim.title,
+            port,
+            isReserved,
+          };
       }
-    return undefined;
+    return found;
   };
   return [...others]
     .flatMap((unit) => firstCollision(unit) ?? [])
@@ -387,6 +430,7 @@ function takenClaims(
   const others = new Set([...view.placedOn(machine), ...catalog.globals, ...claimants]);
   return collisionsWith(view, name, machine, others)
     .filter(({ unit }) => !catalog.globals.has(unit) || isLoaded(unit))
+    .filter((collision) => !isTolerated(view, name, machine, collision))
     .filter(({ unit }) => !isReturning || !haveShared(view, name, unit, machine));
 }
 

@@ -241,13 +241,14 @@ function scoresOf(view: View, units: readonly string[]): ReadonlyMap<string, num
 }
 
 /** The machines with the data of services that have one of these units' claims. Those could no longer fail over there. */
-function machinesOfRivals(view: View, units: readonly string[]): ReadonlySet<string> {
+export function machinesOfRivals(view: View, units: readonly string[]): ReadonlySet<string> {
   const { catalog } = view;
   const rivals = units
     .flatMap((unit) => catalog.get(unit)?.claims.flatMap(catalog.claimants) ?? [])
     .filter((unit) => !units.includes(unit));
   const hasData = (unit: string): boolean =>
-    firstAnswer((hooks) => hooks.dataMachine?.(view, unit)) !== undefined;
+    (catalog.get(unit)?.flotilla.data ?? firstAnswer((hooks) => hooks.dataMachine?.(view, unit))) !==
+    undefined;
   const groups = [...new Set(rivals.map(catalog.group))].filter((group) => group.some(hasData));
   return new Set(
     groups.flatMap((group) => [...scoresOf(view, group)].flatMap(([id, score]) => (score > 0 ? id : []))),

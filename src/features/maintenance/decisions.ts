@@ -10,7 +10,7 @@ import { isGlobalLoadedOn, refusals, templateOf } from "../../core/schedule/cons
 import { draftOf, type InPieces } from "../../core/schedule/draft.ts";
 import type { DecisionHooks } from "../../core/schedule/hooks.ts";
 import { heldBy, planMove } from "../../core/schedule/move.ts";
-import { spreadsByDefault } from "../../core/schedule/schedule.ts";
+import { machinesOfRivals, spreadsByDefault } from "../../core/schedule/schedule.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { isWanted, movingTo } from "../../core/schedule/wanted.ts";
 import { describeStatus } from "../../core/unit/status.ts";
@@ -480,7 +480,8 @@ const isLess = (a: Gain, b: Gain): boolean => a[0] < b[0] || (a[0] === b[0] && a
 function isRefused({ draft, refused }: Search, group: Group, to: MachineRecord): boolean {
   const there = refused.get(to.id) ?? new Set();
   if (there.has(group)) return true;
-  if (refusals(draft, group.units, to).length === 0) return false;
+  if (refusals(draft, group.units, to).length === 0 && !machinesOfRivals(draft, group.units).has(to.id))
+    return false;
   refused.set(to.id, there.add(group));
   return true;
 }

@@ -102,6 +102,53 @@ test("a release cannot take a neighbour's name, but a collision from before the 
   );
 });
 
+const job = `${cache}[Service]\nType=oneshot\n`;
+const submit = ({ requests }, name, text, desired) =>
+  requests.submit([{ name, text }], { desired, replace: true });
+
+for (const [what, text, desired] of [
+  ["a job", job, "launched"],
+  ["a unit that is only loaded", cache, "loaded"],
+  ["a global job", `${job}[X-Fleet]\nGlobal=true\n`, "launched"],
+])
+  test(`${what} may take a neighbour's name with a warning, as they need not run at once`, async () => {
+    const cluster = await leading("m1");
+    await cluster.start({ [a]: cache });
+    await submit(cluster, b, text.replace("=cache", "=other"), desired);
+    await cluster.pass(5_000);
+    const [{ warnings }] = await submit(cluster, b, text, desired);
+    assert.match(warnings[0].message, "b.service shares the container name cache with a.service");
+  });
+
+test("units that take turns share their only machine, but do not start at once", async () => {
+  const cluster = await leading("m1");
+  const text = port("127.0.0.1:80:80");
+  await cluster.start({ [a]: text });
+  await submit(cluster, b, text, "loaded");
+  await cluster.pass(5_000);
+  assert.is(cluster.home(b), "m1");
+  assert.is((await submit(cluster, b, text, "launched").catch((error) => error)).code, "port-taken");
+  await submit(cluster, a, text, "loaded");
+  await cluster.start({ [b]: text });
+  assert.is(cluster.machines.m1.active.get(b), "active");
+});
+
+test("a stopped service keeps its claim against a unit that could run elsewhere", async () => {
+  const cluster = await leading("m1", "m2");
+  await cluster.start({ [a]: cache, [b]: cache });
+  await submit(cluster, a, cache, "loaded");
+  cluster.cutOff("m2");
+  await cluster.pass(20_000);
+  assert.is(cluster.home(b), undefined);
+});
+
+test("jobs with one name may outnumber the machines", async () => {
+  const cluster = await leading("m1", "m2");
+  for (const name of [a, b, "c.service"]) await submit(cluster, name, job, "loaded");
+  await cluster.pass(5_000);
+  assert.ok([a, b, "c.service"].every((name) => cluster.home(name)));
+});
+
 test("a network first removes those that its rivals may have left on the machine, and no others", async () => {
   const { start, leader } = await leading("m1", "m2");
   await start({

@@ -21,6 +21,7 @@ import type { Unit } from "../../unit/unit.ts";
 import { untilObserved } from "../first-observation.ts";
 import type { Leader } from "../leader.ts";
 import { type GivenUnit, isChange, mapInTurns, readGiven } from "./given-unit.ts";
+import type { UnitWarning } from "./hooks.ts";
 
 /** Refuses a unit that the cluster cannot take, at all or in this desired state. */
 export function checkUnit(unit: Unit, desired: Desired | undefined, format: number): void {
@@ -207,7 +208,7 @@ function noRoom(
 }
 
 // The scheduler keeps placed units with the same claim apart. It does not place global units or new definitions of placed units,
-// so these requests are refused if they would cause a collision.
+// so these requests are refused if they would certainly cause a collision.
 
 /** Checks units that get these definitions and, if given, this desired state. @throws FlotillaError `port-taken`, `claim-taken` */
 export function refuseTakenClaims(view: View, units: readonly Unit[], desired: Desired | undefined): void {
@@ -227,6 +228,15 @@ export function refuseTakenClaimsOn(view: View, machine: Enrolment): void {
     refuseNew(view, name, collisionsOf(view, name), collisionsOf(view, name, { machines: [machine] }));
 }
 
+/** The collisions that are not refused, once for each rival. */
+export function warningsOfClaims(view: View, name: string): UnitWarning[] {
+  const tolerated = collisionsOf(view, name).filter(({ isReserved }) => !isReserved);
+  return [...new Map(tolerated.map((one) => [one.unit, one])).values()].map(({ unit, claim, machine }) => ({
+    line: 1,
+    message: `${name} shares ${claim} with ${unit} on ${callByAddress(machine)}, so only one of them can run at a time`,
+  }));
+}
+
 /** A collision that exists already must not block a release or a new machine. It is reported as a problem. */
 function refuseNew(
   { catalog }: View,
@@ -235,17 +245,21 @@ function refuseNew(
   after: readonly MachineCollision[],
 ): void {
   const found = after.find(
-    ({ unit, claim }) => !before.some((old) => old.unit === unit && old.claim === claim),
+    ({ unit, claim, isCertain }) =>
+      isCertain && !before.some((old) => old.isCertain && old.unit === unit && old.claim === claim),
   );
   if (!found) return;
-  const { unit, claim, port, machine } = found;
+  const { unit, claim, port, machine, isReserved } = found;
   const apart = [name, unit].some((one) => catalog.globals.has(one))
     ? "give the units different machines with MachineMetadata="
     : `first run flotillactl move ${name}`;
   throw new FlotillaError(
     port ? "port-taken" : "claim-taken",
     `${name} needs ${claim}, which ${unit} uses on ${callByAddress(machine)}; nothing was changed`,
-    { at: name, hint: `choose another ${port ? "port" : "one"}, unload ${unit}, or ${apart}` },
+    {
+      at: name,
+      hint: `choose another ${port ? "port" : "one"}, ${isReserved ? "unload" : "stop"} ${unit}, or ${apart}`,
+    },
   );
 }
 

@@ -13,7 +13,14 @@ import { ownersOfParts, storedUnits, withUsers } from "../../schedule/wanted.ts"
 import { parseWithDropIns, positionIn } from "../../unit/file.ts";
 import { isPart, refuseEmpty, type Unit } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
-import { checkGroups, checkUnit, refuseOutgrown, refusePackagedNames, refuseTakenClaims } from "./checks.ts";
+import {
+  checkGroups,
+  checkUnit,
+  refuseOutgrown,
+  refusePackagedNames,
+  refuseTakenClaims,
+  warningsOfClaims,
+} from "./checks.ts";
 import { changesInPlace, type GivenUnit, isChange, mapInTurns, readGiven, TURN_UNITS } from "./given-unit.ts";
 import type { Preparation, Stage, Submission, UnitWarning } from "./hooks.ts";
 
@@ -127,6 +134,7 @@ export function warningsFor(view: View, name: string, isPlanned = false): Submit
   const whole = parseWithDropIns(name, unit.text, name, unit.attachments);
   const all = [
     ...hooksOf("requests").flatMap((hooks) => hooks.warnings?.(view, unit, isPlanned) ?? []),
+    ...warningsOfClaims(view, name),
     ...(isExclusive(catalog, name) ? warningsOfExclusive(unit, lease) : []),
   ];
   return all.map(({ line, message }) => ({ ...positionIn(whole, line), message }));
