@@ -12,6 +12,7 @@ import { refuseIncomplete } from "../../../core/unit/unit.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { checkArtifactSources } from "../../artifacts/commands/deliver.ts";
 import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
+import { summarizeWarnings } from "../../containers/decisions/compose/warnings.ts";
 import { describePlan, planAsJson } from "./describe.ts";
 import type { Tree } from "./directory.ts";
 import type { Plan } from "./plan.ts";
@@ -148,7 +149,7 @@ export const describeReview = ({ plan }: Review, drifts: Drifts): string[] => [
 
 /** In the real run a blocked removal is an error instead. */
 export function tellWarnings({ warnings, blocked }: Review, isDryRun: boolean): void {
-  for (const warning of warnings) tell(describeWarning(warning));
+  for (const warning of summarizeWarnings(warnings)) tell(describeWarning(warning));
   for (const { flag, reason } of isDryRun ? blocked : [])
     tell(`Warning: pruning requires ${flag}: ${reason}`);
 }

@@ -208,11 +208,22 @@ function rangeOf(text: string): { readonly first: number; readonly count: number
   return first >= 1 && first <= last && last <= 65_535 ? { first, count: last - first + 1 } : undefined;
 }
 
+const isLoopback = (ip = ""): boolean => /^(127\.|\[?::1\]?$)/.test(ip);
+
+/** Whether a client on another machine can connect to a service. */
+const isReachable = (service: Value): boolean =>
+  service.get("x-flotilla").get("routes").isSet ||
+  service.get("network_mode").text() === "host" ||
+  service
+    .get("ports")
+    .items()
+    .some((item) => !isLoopback(shortPort.exec(portText(item))?.[1]));
+
 /** Of a longer range, only the first ports are reserved. */
 const RESERVED_MAX = 16;
 
 /** Publishes and reserves the ports of a container. */
-export function writePorts(unit: UnitWriter, { root }: Project, service: Value): Published[] {
+export function writePorts(unit: UnitWriter, { root, services }: Project, service: Value): Published[] {
   const virtual = root
     .get("x-flotilla")
     .get("address")
@@ -222,6 +233,16 @@ export function writePorts(unit: UnitWriter, { root }: Project, service: Value):
   const isPinned = root.get("x-flotilla").get("machine").isSet;
   const isHost = service.get("network_mode").text() === "host";
   if (isHost && service.get("ports").isSet) service.get("ports").warn("is ignored with network_mode: host");
+  if (
+    !isPinned &&
+    service.get("ports").items().length > 0 &&
+    ![service, ...services.values()].some(isReachable)
+  )
+    service
+      .get("ports")
+      .warn(
+        "is bound to loopback, like all ports of the project, so only its current machine can connect; add routes in x-flotilla, or remove the address",
+      );
   return (isHost ? [] : service.get("ports").items()).flatMap((item): Published[] => {
     const [, ip = "", given = "", inside = "", kind = "tcp"] = shortPort.exec(portText(item)) ?? [];
     const choice = rangeOf(given);
@@ -249,7 +270,7 @@ export function writePorts(unit: UnitWriter, { root }: Project, service: Value):
         "collides with Podman's DNS server on port 53; set x-flotilla.address, and put that address before the port",
       );
     // The cluster publishes a Port= at the machine's address.
-    const isReserved = from !== undefined && !/^(127\.|\[::1\])/.test(bound);
+    const isReserved = from !== undefined && !isLoopback(ip);
     const ports = Array.from({ length: Math.min(to.count, RESERVED_MAX) }, (_, index) => {
       const [port, target] = [from ? from.first + index : 0, to.first + index];
       if (isReserved) unit.add("X-Flotilla", "Port", `${protocol}-${port}:${port}${suffix}`);
