@@ -25,6 +25,7 @@ import { dataLossOf, isAcceptableLoss } from "../../features/datasets/decisions/
 import { derivedFault } from "../../features/datasets/decisions/layout.ts";
 import { archivedBy, derivedNames, isDerived } from "../../features/datasets/options/data.ts";
 import { templateOfPrimaryUnit } from "../../features/datasets/options/replica-set.ts";
+import { usableFallbackOf } from "../../features/datasets/state/dataset.ts";
 import { checkOf, crashLoopOf } from "../../features/health/decisions/health.ts";
 import { healthFailureOf } from "../../features/health/state.ts";
 import { proxyOf } from "../../features/proxy/routes/view.ts";
@@ -260,12 +261,13 @@ export function viewBackup(
   if (!backup) return {};
   const { by, at, isLate, verification, failingSince } = backup;
   const isCopied = catalog.get(by)?.flotilla.backup?.isForMachine === true;
-  const standby = isCopied ? newestData.get(unit)?.copy : undefined;
+  const fallback = usableFallbackOf(state, unit);
+  const standby = isCopied ? (fallback ?? newestData.get(unit))?.copy : undefined;
   const host = machines.get(standby?.machine ?? "");
   return {
     backup: {
       by,
-      at: dateOf(at),
+      at: dateOf(fallback?.savedAt ?? at),
       isLate,
       ...(failingSince === undefined ? {} : { failingSince: new Date(failingSince).toISOString() }),
       ...(host ? { copiedTo: refer(host) } : {}),

@@ -5,7 +5,7 @@ import { parseUnitName } from "../../../core/unit/name.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { isBelow, normalizePath } from "../../../core/unit/values.ts";
 import { isTemporary, type StateDirectory } from "../options/state-directories.ts";
-import type { DatasetPaths } from "../state/dataset.ts";
+import { type DatasetPaths, usableFallbackOf } from "../state/dataset.ts";
 import { remedyForUnsaved } from "./saved-directories.ts";
 import { isRestored, requiredRestoreUnitOf, restoredDirectoriesOf, specOf } from "./spec.ts";
 
@@ -46,7 +46,8 @@ export function dataLossesOf(view: View, unit: string, wallMs: number): DataLoss
   );
   if (!isRestored(view, unit)) return directories;
   const { at = null, isLate = false } = state.backups.get(unit) ?? {};
-  const missingMs = at === null ? null : Math.max(0, wallMs - at);
+  const savedAt = usableFallbackOf(state, unit)?.savedAt ?? at;
+  const missingMs = savedAt === null ? null : Math.max(0, wallMs - savedAt);
   return [
     ...directories,
     { kind: "writes", unit, missingMs, isLate, ...(specOf(catalog, unit).standby && { isCopy: true }) },

@@ -145,7 +145,7 @@ export function isCurrent({ state }: View, unit: string, dataset: NewestData): b
 }
 
 function decideReplication(
-  { view, machines }: Situation,
+  { view, machines, nowMs, wallMs }: Situation,
   unit: string,
   dataset: NewestData,
 ): Verdict<Command> {
@@ -161,7 +161,9 @@ function decideReplication(
   if (backup?.failingSince === undefined) return { task: { kind: "backup-failed", unit, by, startedAt } };
   // decideStandby handles a standby that is down.
   if (!copy || state.machines.get(copy.machine)?.status !== "up") return {};
-  if (startedAt - Math.max(backup.failingSince, copy.since) < FAILING_MS_MAX) return {};
+  // Runs that failed while it was away say nothing about it.
+  const returnedAt = wallMs - nowMs + (machines.get(copy.machine)?.obeysSinceMs ?? nowMs);
+  if (startedAt - Math.max(backup.failingSince, copy.since, returnedAt) < FAILING_MS_MAX) return {};
   const machine = nextStandby({ view, machines }, unit, dataset);
   if (machine === undefined || machine === copy.machine) return {};
   return { task: { kind: "replace-standby", unit, number: copy.number, machine } };

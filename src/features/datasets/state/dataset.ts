@@ -294,6 +294,12 @@ export const datasetCommands = {
 
 export const isLossAccepted = ({ acceptedIn, stay }: NewestData): boolean => (acceptedIn ?? -1) >= stay;
 
+/** The replica that a failover would use until a new standby has one. */
+export function usableFallbackOf({ newestData }: ClusterState, unit: string): Fallback | undefined {
+  const fallback = newestData.get(unit)?.fallback;
+  return fallback?.savedAt == null ? undefined : fallback;
+}
+
 /** For a service that left before format 7, the departure is derived from its placement history. */
 export function departureOf(state: ClusterState, unit: string, dataset: NewestData): Departure {
   if (dataset.departure) return dataset.departure;

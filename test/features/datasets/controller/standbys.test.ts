@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
 const [unit, by, restore] = ["app.service", "app-backup.service", "app-restore.service"];
@@ -17,10 +18,10 @@ async function copied(maxAge = "1h") {
   const text = `[Service]\nType=oneshot\nEnvironment=BACKUP_COPY=\nExecStart=/bin/save\n[X-Flotilla]\nBackup=${unit}\nBackupMaxAge=${maxAge}\n${follows}`;
   await requests.submit([{ name: by, text }], { desired: "loaded", replace: false }, "by");
   await pass(2_000);
-  const save = async () => {
+  const save = async (isGood = true) => {
     const machine = machines[home(by) ?? ""];
     machine?.become(by, "activating");
-    machine?.become(by, "inactive", { startedAtMs: clock.wall(), isGood: true });
+    machine?.become(by, isGood ? "inactive" : "failed", { startedAtMs: clock.wall(), isGood });
     await pass(1_000);
   };
   const host = () => replica.state.newestData.get(unit)?.copy?.machine ?? "";
@@ -107,6 +108,45 @@ test("a run that began before its machine knew the new standby does not count", 
   assert.is(replica.state.backups.get(unit).at, null);
   await save();
   assert.ok(replica.state.backups.get(unit).at > startedAtMs);
+  leader.end();
+});
+
+async function failFor({ save, pass }, seconds) {
+  for (let passed = 0; passed < seconds; passed += 10) {
+    await pass(9_000);
+    await save(false);
+  }
+}
+
+test("runs that failed while the standby was away do not count against it", async () => {
+  const cluster = await copied();
+  const { leader, host, save, cutOff } = cluster;
+  await save();
+  const former = host();
+  const giveBack = cutOff(former);
+  await failFor(cluster, 50);
+  giveBack();
+  await failFor(cluster, 20);
+  assert.is(host(), former);
+  await failFor(cluster, 30);
+  assert.is.not(host(), former);
+  leader.end();
+});
+
+test("the former replica is shown until the new standby has one", async () => {
+  const cluster = await copied();
+  const { leader, host, save } = cluster;
+  const shown = () => {
+    const { backup, unprotected } = viewUnit(leader, unit);
+    return [backup.copiedTo.id, backup.at, unprotected];
+  };
+  await save();
+  const before = shown();
+  await failFor(cluster, 50);
+  assert.is.not(host(), before[0]);
+  assert.equal(shown(), before);
+  await save();
+  assert.is(shown()[0], host());
   leader.end();
 });
 
