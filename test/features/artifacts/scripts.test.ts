@@ -1,6 +1,15 @@
 import { execFileSync } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
@@ -50,6 +59,24 @@ test("only root can read a file that is not installed", async ({ directory, stor
   assert.is(accessOfOthers(".part"), 0);
   await store.write(hash, 2, 1, bytes.subarray(1));
   assert.is(accessOfOthers(".file"), 0);
+});
+
+test("only root can enter the files of a Compose project", async ({ directory, store, pack }) => {
+  for (const [time, mode] of [
+    [1e9, 0o700],
+    [2e9, 0o755],
+  ]) {
+    const bytes = pack(`echo key >settings; tar -c --mtime=@${time} settings`);
+    const hash = hashOf(bytes);
+    const path = `${directory}/store/${hash}`;
+    await store.write(hash, bytes.length, 0, bytes);
+    await store.install({ hash, name: "shop-web.files", isArchive: true });
+    assert.is(statSync(path).mode & 0o777, mode);
+    // As an earlier release left it.
+    chmodSync(path, 0o755);
+    await store.list();
+    assert.is(statSync(path).mode & 0o777, mode);
+  }
 });
 
 test("a piece without newlines is read whole, and a short piece is an error", async ({ store, put }) => {

@@ -26,11 +26,20 @@ expect_room() {
     fail artifact-no-space "$root has $((free >> 20)) MiB free, but needs $(($1 >> 20)) MiB and a reserve of $((reserve >> 20)) MiB"
 }
 
+# protect NAME TREE. The directories of a Compose project often contain passwords, and only Podman needs to reach them. The fixed
+# time that the client gives to their files tells them from a user's archive of the same name.
+protect() {
+  [[ $1 == *.files && $(find "$2" -mindepth 1 -printf %Ts -quit) == 1000000000 ]] || return 0
+  chmod 700 "$directory"
+}
+
 # Prints "HASH SIZE NAME...", with a size of -1 for an incomplete file.
 list() {
   shopt -s nullglob
   for directory in "$root"/*; do
     installed=("$directory"/*)
+    # Releases up to 0.7.0 left them open. The artifact may be removed meanwhile.
+    for tree in "${installed[@]}"; do protect "$tree" "$tree" || [ ! -e "$tree" ]; done
     echo "${directory##*/}" "$(stat -c %s "$directory/.file" 2>/dev/null || echo -1)" "${installed[@]##*/}"
   done
 }
@@ -143,6 +152,7 @@ refuse_archive() {
   fail artifact-invalid "it is not a complete tar archive: $(grep -m 1 . "$1")"
 }
 
+# unpack DIRECTORY NAME
 unpack() {
   local listing unsafe
   listing=$(tar -tvPf "$directory/.file" 2>"$1.log") || refuse_archive "$1.log"
@@ -152,10 +162,11 @@ unpack() {
     /^[^-dlh]/ || name ~ /^\/|(^|\/)\.\.(\/|$)| link to (\/|\.\.\/|.*\/\.\.\/)/ { print name; exit }' <<<"$listing")
   [ -z "$unsafe" ] || fail artifact-unsafe "the archive contains an absolute path, a path with .. or a special file: $unsafe"
   expect_room "$(awk '{ sum += $3 + 4096 } END { printf "%.0f", sum }' <<<"$listing")"
-  mkdir "$1"
+  mkdir -m 700 "$1"
   # tar creates outward links last, so an entry below such a link fails instead of following it.
   tar -xf "$directory/.file" -C "$1" --no-same-owner --no-same-permissions 2>"$1.log" ||
     fail artifact-unsafe "the archive cannot be unpacked: $(head -n 1 "$1.log")"
+  protect "$2" "$1"
   chmod -R u=rwX,go=rX,a-s "$1"
 }
 
@@ -172,7 +183,7 @@ install_as() {
   new=$directory/.new
   rm -rf "$new"
   trap 'rm -rf "$new" "$new.log"' EXIT
-  if [ "$2" = archive ]; then unpack "$new"; else
+  if [ "$2" = archive ]; then unpack "$new" "$1"; else
     chmod 755 "$directory/.file"
     ln "$directory/.file" "$new"
   fi
