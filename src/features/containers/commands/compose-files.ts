@@ -6,10 +6,11 @@ import {
   readdirSync,
   readlinkSync,
   readSync,
+  realpathSync,
   statSync,
   writeSync,
 } from "node:fs";
-import { basename, isAbsolute, join, resolve } from "node:path";
+import { basename, dirname, isAbsolute, join, resolve } from "node:path";
 import { Header } from "tar/header";
 import { Pax } from "tar/pax";
 import { FlotillaError } from "../../../util/error.ts";
@@ -55,9 +56,11 @@ function inspect(path: string): Entry | undefined {
   const stats = statSync(path, { throwIfNoEntry: false });
   if (!stats && lstatSync(path, { throwIfNoEntry: false })) throw new Error("it is a broken symbolic link");
   if (!stats) return undefined;
+  const realPath = realpathSync(path);
   if (stats.isFile())
     return {
       kind: "file",
+      realPath,
       bytes: stats.size,
       isExecutable: (stats.mode & 0o100) !== 0,
       isPrivate: (stats.mode & 0o004) === 0,
@@ -65,7 +68,7 @@ function inspect(path: string): Entry | undefined {
     };
   if (!stats.isDirectory()) throw new Error("it is neither a file nor a directory");
   const isEmpty = namesIn(path).every((name) => placeholders.includes(name));
-  return { kind: "directory", bytes: 0, isExecutable: false, isEmpty };
+  return { kind: "directory", realPath, bytes: 0, isExecutable: false, isEmpty };
 }
 
 /** Converts the Compose file `file` in `directory`. */
@@ -74,8 +77,8 @@ export function convertIn(
   file: string,
   expectInside: Boundary = () => {},
   cluster: Pick<
-    ProjectFiles,
-    "imageVolumes" | "pulledImages" | "deployed" | "members" | "isRerendering" | "survey"
+    Partial<ProjectFiles>,
+    "privateFiles" | "imageVolumes" | "pulledImages" | "deployed" | "members" | "isRerendering" | "survey"
   > & { readonly suppliesScript?: boolean } = {},
 ): Conversion {
   const label = (path: string): string => pathIn(directory, path);
@@ -86,11 +89,11 @@ export function convertIn(
   const files: ProjectFiles = {
     name: basename(resolve(directory)),
     environment: process.env,
-    ...cluster,
     label,
     inspect: (path) => checked(path, inspect),
     read: (path, bytesMax) => checked(path, (found) => readBytes(found, bytesMax)),
     privateFiles: (path, excluded) => checked(path, (found) => findPrivateFiles(found, excluded.map(label))),
+    ...cluster,
   };
   return convertProject(file, files, cluster.suppliesScript ? placeholderScript() : composeScript());
 }
@@ -122,34 +125,36 @@ export interface Listing {
   readonly entries: readonly Packed[];
 }
 
-const BYTES_MAX = 2 ** 30;
+export const BYTES_MAX = 2 ** 30;
 /** The Finder of macOS rewrites .DS_Store when it shows a directory, which must not restart a container. */
-const neverShipped = [".git", ".DS_Store"];
+export const neverShipped = [".git", ".DS_Store"];
 
-/** Lists the files of a project's archives. An artifact is readable by every user of a machine, so it gets no private file. */
+/** Lists the files of a project's archives. An artifact keeps no private modes, so it gets no private file. */
 export function listArchives(
   directory: string,
   { archives, builds, sources }: Conversion,
 ): { readonly listings: Listing[]; readonly findings: Finding[] } {
   const findings = builds.flatMap(({ context, at }) => findResolver(pathIn(directory, context), at));
   const secrets = new Set([...sources].flatMap((path) => identityOf(resolve(directory, path)) ?? []));
-  const list = ({ name, path, at, placeholders: emptied }: Archive["members"][number]): Packed[] => {
+  const list = (member: Archive["members"][number]): Packed[] => {
+    const { name, path, at, isMounted } = member;
     const root = pathIn(directory, path);
     const entries: Packed[] = [];
-    const attached = emptied.map((one) => resolve(root, one));
+    const attached = member.secrets.map((one) => resolve(root, one));
     let bytes = 0;
     const visit = (name: string, path: string, isInPrivate = false): void => {
       const stats = path === root ? statSync(path, { throwIfNoEntry: false }) : lstatSync(path);
       if (!stats) return;
       const type = stats.isDirectory() ? "Directory" : stats.isSymbolicLink() ? "SymbolicLink" : "File";
       const isAttached = attached.includes(resolve(path));
+      if (isAttached && !isMounted) return;
       const isPrivate = isInPrivate || (stats.mode & 0o004) === 0;
       const size = stats.isFile() && !isAttached ? stats.size : 0;
       bytes += size;
       if (type === "File" && !stats.isFile()) throw new Error(`${path} is not a regular file`);
       if (isPrivate && type === "File" && !isAttached)
         throw new Error(
-          `${path} is private, and every user of a machine could read it; a few small ones ship as secrets if all services mount the directory with :ro`,
+          `${path} is private, and only a few small private files can ship, as secrets (in a writable directory of an older deployment, after apply --rerender)`,
         );
       if (/[\\\n\r]/.test(name)) throw new Error("a file name contains a backslash or a line break");
       if (entries.length >= ENTRIES_MAX || bytes > BYTES_MAX)
@@ -167,6 +172,7 @@ export function listArchives(
     };
     try {
       visit(name, root);
+      for (const point of member.mountPoints) addMountPoint(entries, join(name, point.name), point.isFile);
       findings.push(...findResolver(root, at));
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
@@ -178,6 +184,21 @@ export function listArchives(
     listings: archives.map(({ name, members }) => ({ name, entries: members.flatMap(list) })),
     findings,
   };
+}
+
+/** Nothing can be created in a read-only mount. Returns whether there is a directory at `name`. */
+function addMountPoint(entries: Packed[], name: string, isFile: boolean): boolean {
+  const present = entries.find((one) => one.name === name);
+  if (present) return present.type === "Directory";
+  if (name.includes("/") && !addMountPoint(entries, dirname(name), false)) return false;
+  entries.push({
+    name,
+    path: name,
+    size: 0,
+    type: isFile ? "File" : "Directory",
+    mode: isFile ? 0o644 : 0o755,
+  });
+  return !isFile;
 }
 
 const BLOCK = 512;
@@ -210,7 +231,7 @@ function pack({ entries }: Listing, write: (bytes: Uint8Array) => void): void {
 }
 
 export function writeArchive(listing: Listing, path: string): void {
-  const file = openSync(path, "w");
+  const file = openSync(path, "w", 0o600);
   try {
     pack(listing, (bytes) => {
       for (let done = 0; done < bytes.length; ) done += writeSync(file, bytes, done);

@@ -13,6 +13,7 @@ import { loginCommand, skipLoginOutput } from "../../../core/machine/ssh/shell.t
 import { formatSize } from "../../../core/unit/values.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { shellScript, withDurableWrites } from "../../../util/shell-script.ts";
+import type { Conversion } from "../decisions/compose/convert.ts";
 import { readDeployedStorage } from "../decisions/compose/deployed-storage.ts";
 import {
   type Copy,
@@ -28,14 +29,14 @@ import { composeFileNames, dataDirectoryOf } from "../options/compose.ts";
 import type { StorageSurvey } from "../routes/storage.ts";
 import { convertIn, refuseFindings } from "./compose-files.ts";
 import { surveyStorage } from "./compose-storage.ts";
+import { type Choices, listLocalFiles, settleDifferences } from "./import-differences.ts";
 
-interface Options extends GlobalOptions {
+interface Options extends GlobalOptions, Choices {
   readonly from: string;
-  readonly yes?: boolean;
 }
 
 /** Runs a function of import.sh, and returns the lines of its output. */
-type Run = (words: readonly string[], onLine?: (line: string) => void) => Promise<string[]>;
+type Run = (words: readonly string[], input?: string, onLine?: (line: string) => void) => Promise<string[]>;
 
 /** Runs `data import DIRECTORY --from MACHINE`. */
 export async function importProject(session: Session, directory: string, options: Options): Promise<void> {
@@ -46,13 +47,14 @@ export async function importProject(session: Session, directory: string, options
   logProgress();
   showProgress(`looking for the data on ${callMachine(machine)}`);
   const {
-    name,
+    conversion,
     dataset,
     copies: wanted,
   } = await plan(session, directory, run, {
     machine: machine.id,
     directory: path && posix.resolve(path),
   });
+  const { name } = conversion;
   const sizes = (await run(["measure", ...wanted.map(({ from }) => from)])).map(Number);
   showProgress(undefined);
   const copies = wanted.flatMap((copy, index) => {
@@ -69,18 +71,26 @@ export async function importProject(session: Session, directory: string, options
         : "check the machine and the project's name, and declare absolute paths replicated in x-flotilla.paths",
     );
   for (const { from, to, bytes } of copies) print(`${from} -> ${to} (${formatSize(bytes)})`);
+  const files = listLocalFiles(directory, conversion, copies);
+  const paths = files.map(({ from }) => `${from}\n`).join("");
+  const remote = paths ? await run(["checksums", ...copies.map(({ from }) => from)], paths) : [];
+  const versions = await settleDifferences(directory, files, remote, options, signal);
   const total = copies.reduce((sum, { bytes }) => sum + bytes, 0);
   await requireConsent(`Copy ${formatSize(total)} into the dataset of ${name}`, options.yes, signal);
   const target = dataset?.isUsed ? [dataset.directory, "parts"] : [dataDirectoryOf(name), "whole"];
   const copy = async (): Promise<void> => {
-    await run(["copy", ...target, String(total), ...copies.flatMap(({ from, to }) => [from, to])], (line) => {
-      const [, kind, value] = /^(\w+) (.*)$/.exec(line) ?? [];
-      if (kind === "aside") print(`Kept the earlier copy as ${value}`);
-      else
-        showProgress(
-          `copied ${formatSize(Math.max(0, Math.min(total, Number(value))))} of ${formatSize(total)}`,
-        );
-    });
+    await run(
+      ["copy", ...target, String(total), ...copies.flatMap(({ from, to }) => [from, to])],
+      versions,
+      (line) => {
+        const [, kind, value] = /^(\w+) (.*)$/.exec(line) ?? [];
+        if (kind === "aside") print(`Kept the earlier copy as ${value}`);
+        else
+          showProgress(
+            `copied ${formatSize(Math.max(0, Math.min(total, Number(value))))} of ${formatSize(total)}`,
+          );
+      },
+    );
     if (!dataset?.isUsed)
       await client.call("POST /v1/datasets/:name/import", {
         path: { name: `${name}.service` },
@@ -97,7 +107,7 @@ async function plan(
   directory: string,
   run: Run,
   place: Pick<Origin, "machine" | "directory">,
-): Promise<{ readonly name: string; readonly copies: Copy[] } & Pick<StorageSurvey, "dataset">> {
+): Promise<{ readonly conversion: Conversion; readonly copies: Copy[] } & Pick<StorageSurvey, "dataset">> {
   const file = composeFileNames.find((one) => existsSync(join(directory, one)));
   if (file === undefined)
     throw usageError(
@@ -106,7 +116,9 @@ async function plan(
     );
   const units = (await client.units({ text: true })).units.filter(({ isDestroyed }) => !isDestroyed);
   const deployed = new Map(units.map(({ name, text = "" }) => [name, text]));
-  const { name, findings } = convertIn(directory, file, undefined, { deployed });
+  // An import ships nothing, and the directory may still contain data that only root can read.
+  const basis = { deployed, privateFiles: () => [] };
+  const { name, findings } = convertIn(directory, file, undefined, basis);
   refuseFindings(findings, "error");
   const lines = await run(["describe_docker", deployed.has(`${name}.service`) ? "" : name]);
   const described = lines.map((line): { container?: DockerContainer; volume?: DockerVolume } =>
@@ -126,7 +138,7 @@ async function plan(
       ),
     ]),
   );
-  const { questions, dataMounts } = convertIn(directory, file, undefined, { deployed, imageVolumes });
+  const { questions, dataMounts } = convertIn(directory, file, undefined, { ...basis, imageVolumes });
   const survey = await surveyStorage(client, name, [
     ...new Set([...questions, ...dataMounts.map(({ path }) => path)]),
   ]);
@@ -143,30 +155,32 @@ async function plan(
       `${name} is on another machine`,
       `first move it with flotillactl move, or discard it with destroy and data delete`,
     );
-  const conversion = convertIn(directory, file, undefined, { deployed, imageVolumes, survey });
+  const conversion = convertIn(directory, file, undefined, { ...basis, imageVolumes, survey });
   refuseFindings(conversion.findings, "error");
   const { copies, warnings } = planImport(conversion, origin, survey, readDeployedStorage(deployed));
   for (const warning of warnings) tell(`Warning: ${warning}`);
   for (const path of conversion.undeclaredPaths)
     tell(`Warning: ${path} stays in place; to import it, declare it replicated in x-flotilla.paths`);
-  return { name, dataset, copies };
+  return { conversion, dataset, copies };
 }
 
 const asRoot = '[ "$(id -u)" = 0 ] || set -- sudo -n "$@"; exec "$@"';
 
 const runnerOn =
   (machine: MachineView, options: GlobalOptions, signal: AbortSignal): Run =>
-  async (words, onLine) => {
+  async (words, input, onLine) => {
     const script = withDurableWrites(shellScript("features/containers/scripts/import.sh"));
     const command = loginCommand(["sh", "-c", asRoot, "sh", "bash", "-c", script, "import", ...words]);
     const settings = ["-T", "-o", "ControlPath=none", "-o", "ServerAliveInterval=15"];
     const child = startSsh(
       [...settings, ...machineSshArguments(options, machine), command],
-      ["ignore", "pipe", "pipe"],
+      ["pipe", "pipe", "pipe"],
       signal,
     );
-    const { stdout, stderr } = child;
-    if (!stdout || !stderr) throw new Error("ssh was started without pipes");
+    const { stdin, stdout, stderr } = child;
+    if (!stdin || !stdout || !stderr) throw new Error("ssh was started without pipes");
+    // If ssh ends before it has read everything, its status tells why.
+    stdin.on("error", () => {}).end(input);
     const login = skipLoginOutput(stdout, stderr);
     const [lines, errors]: [string[], string[]] = [[], []];
     createInterface(stdout).on("line", onLine ?? ((line) => lines.push(line)));

@@ -55,23 +55,30 @@ owner_in() (
 # data_file COPY --image=IMAGE SHIPPED MODE [USER] is like merge, for one file. SHIPPED is /dev/null if the project does not have it.
 data_file() {
   expect_new "$1"
+  lock_files "$1"
+  make_directory "${1%/*}"
   enter "${1%/*}"
   [ ! -L "$1" ] || fail "$1 is a symbolic link"
   record=$(dataset_of "$1")/shipped-$(digest_of "$1") found=$(checksum "$1") wanted=$(checksum "$3")
   # The container may have a file of any usual temporary name.
   temporary=$record.file
-  former=$(cat "$record" 2>/dev/null) || former=$wanted
+  # A file of unknown origin may be newer than the project's.
+  if [ -e "$record" ]; then former=$(cat "$record"); elif [ -n "$(known_versions "$1")" ]; then former=-; else former=$wanted; fi
   if [ -z "$found" ]; then
-    owner=$(owner_in "${2#--image=}" "${5:-}")
+    if [ -n "${writable:-}" ]; then owner=$(stat -c %u:%g .); else owner=$(owner_in "${2#--image=}" "${5:-}"); fi
     install -m "$4" "$3" "$temporary"
     chown "$owner" "$temporary"
     durable_rename "$temporary" "$1"
-  elif [ -f "$3" ] && [ "$wanted" != "$former" ] && [ "$wanted" != "$found" ]; then
-    [ "$found" = "$former" ] || [ ! -s "$1" ] ||
-      fail "the release changes $1, but so has a container: make the two files equal, or undo the change"
+  elif [ -f "$3" ] && [ "$wanted" != "$former" ] && [ "$wanted" != "$found" ] &&
+    { { [ ! -s "$1" ] && [ -e "$record" ]; } || is_outdated "$1" "$former" "$wanted" "$found"; }; then
     cp -p --attributes-only "$1" "$temporary"
     cat "$3" >"$temporary"
     durable_rename "$temporary" "$1"
   fi
+  if is_unowned "$1"; then
+    owner=$(owner_in "${2#--image=}" "${5:-}")
+    adopt "$1" "$owner"
+  fi
+  [ ! -f "$3" ] || [ "${4%00}" != "$4" ] || make_public "$1"
   [ ! -f "$3" ] || grep -qsx "$wanted" "$record" || durable_write "$record" echo "$wanted"
 }

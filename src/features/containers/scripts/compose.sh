@@ -98,10 +98,10 @@ volume() {
   # A subpath may name a file.
   if [ -f "$1" ] && [ ! -L "$1" ]; then enter "${1%/*}"; return; fi
   expect_new "$1"
-  [ -d "$1" ] && is_new='' || is_new=yes
+  [ -d "$1" ] && [ -z "${is_adopting:-}" ] && is_new='' || is_new=yes
   enter "$1"
   unfinished=$top/unfinished-$(digest_of "$1")
-  [ -e "$unfinished" ] || is_empty . || return 0
+  [ -e "$unfinished" ] || [ -n "${is_adopting:-}" ] || is_empty . || return 0
   image=${2#--image=}
   fetch "$image"
   root=$(podman image mount "$image")
@@ -126,10 +126,12 @@ volume() {
 empty_volume() {
   # Only a subpath lies within another volume.
   case ${1#"$(dataset_of "$1")"} in /volumes/*/*) expect_no_link "$1" ;; esac
-  [ ! -e "$1" ] || return 0
+  lock_files "$1"
+  if is_unowned "$1"; then is_adopting=yes; elif [ -e "$1" ]; then return; fi
   expect_new "$1"
   is_bare=yes
   if [ $# = 3 ]; then volume "$@"; else enter "$1" && chown "$4" .; fi
+  [ -z "${is_adopting:-}" ] || adopt "$1" "$(stat -c %u:%g .)"
 }
 
 # other_volumes --image=IMAGE DIRECTORY MOUNTED... keeps each VOLUME of the image that has no mount below DIRECTORY, because Podman
@@ -205,7 +207,14 @@ list_files() {
 merge() {
   new=$RUNTIME_DIRECTORY/@new changes=$RUNTIME_DIRECTORY/@changes
   (cd "$1" && list_files) >"$new"
+  lock_files "$2"
   enter "$2"
+  # The archive has no private files.
+  for marker in "$top"/private-*; do
+    [ -e "$marker" ] || continue
+    path=$(cat "$marker")
+    case $path in "$2"/*) [ ! -f "$1${path#"$2"}" ] || make_public "$path" ;; esac
+  done
   mkdir -p "${3%/*}"
   [ -e "$3" ] || : >"$3"
   awk '!seen[substr($0, 67)]++' "$new" "$3" | sort -o "$new"
@@ -215,18 +224,19 @@ merge() {
     END { for (path in all) { a = sum[ARGV[1], path]; b = sum[ARGV[2], path]; if (a != b) print (a ? a : "-"), b, path } }' \
     "$3" "$new" >"$changes"
   owner=$(stat -c %u:%g .) here=$(pwd -P)
-  is_empty . || while read -r former wanted path; do
-    parent=${path%/*}
-    [ "$(realpath -m "$parent")" = "$here${parent#.}" ] || fail "$2${parent#.} is behind a symbolic link"
-    found=$(checksum "$path")
-    [ "${found:--}" = "$former" ] || [ "${found:--}" = "$wanted" ] ||
-      fail "the release changes $2${path#.}, but so has a container: make the two files equal, or undo the change"
-  done <"$changes"
-  cut -d' ' -f3- "$changes" >"$changes.files"
+  if is_empty .; then cut -d' ' -f3-; else
+    while read -r former wanted path; do
+      parent=${path%/*}
+      [ "$(realpath -m "$parent")" = "$here${parent#.}" ] || fail "$2${parent#.} is behind a symbolic link"
+      found=$(checksum "$path")
+      # An equal file is left alone, because another container may have mounted it.
+      if is_outdated "$2${path#.}" "$former" "$wanted" "${found:--}"; then printf '%s\n' "$path"; fi
+    done
+  fi <"$changes" >"$changes.files"
   (cd "$1" && find . -mindepth 1 -type d) | while IFS= read -r path; do
     [ -e "$path" ] || [ -L "$path" ] || { mkdir "$path" && chown -h "$owner" "$path"; }
   done
-  tar -C "$1" -cf - --verbatim-files-from -T "$changes.files" --mode=u+w --owner="+${owner%:*}" --group="+${owner#*:}" |
+  tar -C "$1" -cf - --verbatim-files-from -T "$changes.files" --mode=u+w --owner=":${owner%:*}" --group=":${owner#*:}" |
     tar -xf - --numeric-owner --touch
   sync -f .
   durable_write "$3" cat "$new"

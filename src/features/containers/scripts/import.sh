@@ -26,6 +26,20 @@ measure() {
   done
 }
 
+# checksums SOURCE... prints the checksums of the files and links that stdin names. Like copy, it follows a link that is a SOURCE.
+checksums() {
+  local -A sources=()
+  local files=()
+  for path; do sources[$path]=yes; done
+  while IFS= read -r path; do
+    if [ -L "$path" ] && [ -z "${sources[$path]:-}" ]; then
+      echo "$(printf 'link %s' "$(readlink "$path")" | sha256sum | cut -c1-64)  $path"
+    elif [ -f "$path" ]; then files+=("$path")
+    fi
+  done
+  ((${#files[@]} == 0)) || printf '%s\0' "${files[@]}" | xargs -0 sha256sum -z -- | tr '\0' '\n'
+}
+
 free_bytes() { df -B1 --output=avail -- "$1" | tail -n 1; }
 
 put_in_place() {
@@ -39,6 +53,7 @@ put_in_place() {
 }
 
 # copy DATASET whole|parts BYTES [SOURCE RELATIVE-TARGET]... Nothing appears in the dataset before everything has been copied.
+# Stdin has the lines to add to imported.sha256.
 copy() {
   dataset=$1 extent=$2 staging=$1.importing targets=()
   # A later mount would hide the copy.
@@ -55,6 +70,7 @@ copy() {
   # Only a subvolume can be replicated with btrfs.
   if [ "$extent:$(stat -fc %T "${dataset%/*}")" = whole:btrfs ] && command -v btrfs >/dev/null; then btrfs -q subvolume create "$staging"; fi
   install -d -m 0700 "$staging" "$staging/volumes"
+  cat >"$staging/imported.sha256"
   while (($#)); do
     mkdir -p "$(dirname "$staging/$2")"
     cp -aHT --reflink=auto -- "$1" "$staging/$2" &
@@ -65,6 +81,8 @@ copy() {
     shift 2
   done
   if [ "$extent" = whole ]; then put_in_place "$staging" "$dataset"; return; fi
+  cat "$staging/imported.sha256" >>"$dataset/imported.sha256"
+  sync -d "$dataset/imported.sha256"
   for target in "${targets[@]}"; do
     [ "$(realpath -m "$dataset/$target")" = "$(realpath "$dataset")/$target" ] || fail "$dataset/$target is behind a symbolic link"
     put_in_place "$staging/$target" "$dataset/$target"

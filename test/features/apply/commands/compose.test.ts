@@ -96,7 +96,7 @@ test("a refused project changes nothing", async ({ write, run, units, place }) =
     "  a: { build: app, secrets: [key], colour: red, volumes: ['./private:/p'], env_file: ../outside }\n";
   write({
     "shop/compose.yaml": project(`${file}secrets: { key: { file: key } }`),
-    "shop/private/key": "",
+    "shop/private/key": "x".repeat(200_000),
     outside: "",
   });
   chmodSync(place("shop/private/key"), 0o600);

@@ -19,6 +19,7 @@ import {
 } from "./runtime.ts";
 import { warnOfRewrittenScalars } from "./scalars.ts";
 import { writeSettings } from "./settings.ts";
+import { writersAmong } from "./shared-files.ts";
 import { type Storage, writeStorage } from "./storage.ts";
 import { UnitWriter } from "./unit.ts";
 import { forms, type Value } from "./values.ts";
@@ -28,7 +29,6 @@ export interface Surroundings {
   readonly project: Project;
   readonly dependencies: readonly Dependency[];
   readonly mounts: ReadonlyMap<string, readonly Mount[]>;
-  readonly writable: readonly string[];
   /** The services that run outside the group, with their numbers of instances. */
   readonly replicas: ReadonlyMap<string, number>;
 }
@@ -51,7 +51,7 @@ export function replicasOf(service: Value): number | undefined {
 }
 
 export function convertService(around: Surroundings, name: string, service: Value): Container {
-  const { project, dependencies, writable } = around;
+  const { project, dependencies, mounts: allMounts } = around;
   const replicas = around.replicas.get(name);
   const unit = new UnitWriter(project, `${project.name}-${name}`);
   const image = imageOf(project, name, service.check("service"));
@@ -88,7 +88,10 @@ export function convertService(around: Surroundings, name: string, service: Valu
   const mounts = around.mounts.get(name) ?? [];
   if (networks.length > 0 && unit.generation < 3) unit.run("ExecStartPre", "expect_dns");
   const isReplicated = replicas !== undefined;
-  const storage = writeStorage({ project, unit, name, service, image, writable, isReplicated }, mounts);
+  const storage = writeStorage(
+    { project, unit, name, service, image, writers: writersAmong(allMounts), allMounts, isReplicated },
+    mounts,
+  );
   writeSettings(unit, service);
   const isEarlier = unit.generation === 1;
   if (!isEarlier) unit.add("Container", "HostName", defaultHostName(around, name, service));

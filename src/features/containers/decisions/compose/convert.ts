@@ -16,8 +16,9 @@ import {
   type ProjectFiles,
   readSource,
 } from "./load.ts";
-import { readMounts, writableDirectories } from "./mounts.ts";
+import { readMounts } from "./mounts.ts";
 import { convertNetwork, isMacvlan } from "./networks.ts";
+import { warnOfNeedlessDataset, writersAmong } from "./shared-files.ts";
 import { groupingNetworks, isAnyShared } from "./shared-networks.ts";
 import { type Archive, convertVolume, type DataMount } from "./storage.ts";
 import { type OutputFile, scriptOf, UnitWriter } from "./unit.ts";
@@ -82,7 +83,6 @@ export function convertProject(file: string, files: ProjectFiles, script: string
     project,
     mounts,
     dependencies: readDependencies(project),
-    writable: writableDirectories([...mounts.values()].flat()),
     replicas: new Map(
       services.flatMap(([key, service]) => {
         const count = replicasOf(service);
@@ -91,6 +91,8 @@ export function convertProject(file: string, files: ProjectFiles, script: string
     ),
   };
   const converted = services.map(([key, service]) => convertService(around, key, service));
+  const dataMounts = converted.flatMap((one) => one.dataMounts);
+  warnOfNeedlessDataset(project, writersAmong(mounts), dataMounts);
   // A service that is scaled to zero keeps its data, but gets no template, whose instances could start away from them.
   const containers = converted.filter(({ replicas, data }) => replicas !== 0 || !data);
   const builds = services.flatMap(([key, service]) => buildOf(project, key, service) ?? []);
@@ -122,7 +124,7 @@ export function convertProject(file: string, files: ProjectFiles, script: string
   return {
     name,
     files: all,
-    dataMounts: converted.flatMap(({ dataMounts }) => dataMounts),
+    dataMounts,
     hasDataset: Boolean(files.survey?.dataset),
     // The survey also tells whether imported data keep the project from joining others.
     questions: isJoining ? [...questions, dataDirectoryOf(name)] : questions,

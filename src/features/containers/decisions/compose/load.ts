@@ -17,6 +17,8 @@ export interface Entry {
   readonly isExecutable: boolean;
   /** A file that other users cannot read. */
   readonly isPrivate?: boolean;
+  /** The absolute path, with links resolved. */
+  readonly realPath?: string;
   /** A directory that has nothing but placeholders such as `.gitkeep`. */
   readonly isEmpty: boolean;
 }

@@ -30,6 +30,8 @@ export interface Mount {
   readonly subpath?: string | undefined;
   /** See layout.ts. */
   readonly location?: Location | undefined;
+  /** For a read-only mount, the one whose writes it shows. See shared-files.ts. */
+  readonly writer?: Mount | undefined;
 }
 
 export const containerPath: Form = [/^\/[^:\p{Cc}]+$/u, "an absolute path without a colon"];
@@ -173,15 +175,11 @@ const fileName =
 
 /** Of a source that does not exist, only the names can tell whether a file was meant. */
 export const isFile = (mount: Mount): boolean =>
-  mount.entry
-    ? mount.entry.kind === "file"
-    : mayBeFile(mount) && [mount.source, mount.target].some((path) => fileName.test(path));
-
-/** The relative directories that a container can write to. They are in the dataset, also for containers that only read them. */
-export const writableDirectories = (mounts: readonly Mount[]): string[] =>
-  mounts
-    .filter((one) => one.kind === "project" && !one.isReadOnly && !isFile(one))
-    .map(({ source }) => source);
+  mount.writer?.source === mount.source
+    ? isFile(mount.writer)
+    : mount.entry
+      ? mount.entry.kind === "file"
+      : mayBeFile(mount) && [mount.source, mount.target].some((path) => fileName.test(path));
 
 export const isWithin = (path: string, directory: string): boolean =>
   directory === "." ? !path.startsWith("..") : isBelow(path, directory);

@@ -9,12 +9,15 @@ import {
 } from "../../../datasets/options/location.ts";
 import { dataDirectoryOf } from "../../options/compose.ts";
 import { quadletDirectory } from "../../options.ts";
-import { datasetPathOf, volumeNameOf } from "./layout.ts";
+import { readDeployedStorage } from "./deployed-storage.ts";
+import { datasetPathOf, type Layout, volumeNameOf } from "./layout.ts";
 import { attempt, type Project } from "./load.ts";
 import { containerPath, isFile, isWithin, type Mount, mayBeFile, targetsOf, tidy } from "./mounts.ts";
+import { ownerArguments, staysPrivate } from "./private-files.ts";
 import { literal, quote } from "./quoting.ts";
 import { namesResolver, resolverAdvice } from "./resolver.ts";
 import { modeOf } from "./scalars.ts";
+import { isBehindLink, shareMounts, writerOf } from "./shared-files.ts";
 import { type OutputFile, UnitWriter } from "./unit.ts";
 import { forms, type Value } from "./values.ts";
 
@@ -27,8 +30,12 @@ export interface Archive {
     readonly name: string;
     readonly path: string;
     readonly at: string;
-    /** Files below `path` that ship as secrets. The archive has empty files to mount them on. */
-    readonly placeholders: readonly string[];
+    /** Files below `path` that ship as secrets. */
+    readonly secrets: readonly string[];
+    /** It is mounted, so it has empty files to mount the secrets on. */
+    readonly isMounted: boolean;
+    /** Paths below `path` that are added if they are missing. The empty name is `path` itself. */
+    readonly mountPoints: readonly { readonly name: string; readonly isFile: boolean }[];
   }[];
 }
 
@@ -39,6 +46,8 @@ export interface DataMount {
   /** As in `Location`; undefined for an anonymous volume. */
   readonly source: string | undefined;
   readonly path: string;
+  /** Where the project has its own version. */
+  readonly projectPath?: string;
 }
 
 /** What the mounts of one container need beside its unit. */
@@ -60,56 +69,49 @@ export interface StorageContext {
   readonly service: Value;
   readonly image: string;
   readonly isReplicated: boolean;
-  /** See `writableDirectories`. */
-  readonly writable: readonly string[];
+  /** See `writersAmong`. */
+  readonly writers: readonly Mount[];
+  readonly allMounts: Layout["mounts"];
 }
 
 /** A unit's attachments are limited to 256 KiB together, which includes its environment and the script. */
 const ATTACHED_BYTES_MAX = 128 * 1024;
 const PRIVATE_FILES_MAX = 16;
+/** Ends the name of an empty directory that stands in for a missing one. */
+const MISSING_SUFFIX = ".missing";
 /** Only root can enter it, so its files can have any mode. */
 const runtime = "%t/flotilla-compose/%N";
 
-export function writeStorage(context: StorageContext, mounts: readonly Mount[]): Storage {
+export function writeStorage(context: StorageContext, given: readonly Mount[]): Storage {
+  const mounts = shareMounts(context, given);
   context.unit.add("Service", "RuntimeDirectory", "flotilla-compose/%N");
   context.unit.add("Service", "RuntimeDirectoryMode", "0700");
-  const writer = new StorageWriter(context, targetsOf(context.service, mounts));
+  const writer = new StorageWriter(context, mounts);
   for (const mount of mounts) writer.mount(mount);
   writer.otherVolumes();
   for (const kind of ["secrets", "configs"] as const)
     for (const item of context.service.get(kind).items()) writer.secret(kind, item);
-  warnOfHiddenWrites(context, mounts);
   return writer.storage;
-}
-
-/** In Compose, a read-only directory shows what other containers write below it. Here it is a copy from the release. */
-function warnOfHiddenWrites({ writable }: StorageContext, mounts: readonly Mount[]): void {
-  for (const { kind, source, target, value } of mounts) {
-    if (kind !== "project" || writable.some((one) => isWithin(source, one))) continue;
-    for (const below of writable.filter((one) => isWithin(one, source))) {
-      const inside = posix.join(target, source === "." ? below : below.slice(source.length));
-      if (!mounts.some((one) => one.target === inside))
-        value.warn(`does not show what containers write to ./${below}; also mount ./${below}:${inside}:ro`);
-    }
-  }
 }
 
 class StorageWriter {
   readonly storage: Storage;
   readonly #context: StorageContext;
+  readonly #mounts: readonly Mount[];
   readonly #targets: readonly string[];
   readonly #names = new Set<string>();
   #room = ATTACHED_BYTES_MAX;
 
-  constructor(context: StorageContext, targets: readonly string[]) {
-    this.#targets = targets;
+  constructor(context: StorageContext, mounts: readonly Mount[]) {
+    this.#mounts = mounts;
+    this.#targets = targetsOf(context.service, mounts);
     this.#context = context;
     const archive = { name: `${context.unit.stem}.files.tar`, members: [] };
     this.storage = { archive, volumes: [], dataMounts: [], data: undefined, writesOutside: false };
   }
 
   mount(mount: Mount): void {
-    const { unit, writable } = this.#context;
+    const { unit, writers } = this.#context;
     const { kind, source, target, options, location } = mount;
     if (location) this.#prepare(location);
     if (kind === "tmpfs") {
@@ -120,8 +122,8 @@ class StorageWriter {
     else if (location?.kind === "replicated" && isFile(mount)) this.#file(mount, location.source);
     else if (location?.kind === "replicated") this.#data(mount, source, false);
     else if (kind === "machine") this.#machinePath(mount);
-    else if (!isFile(mount) && writable.some((directory) => isWithin(source, directory)))
-      this.#directory(mount);
+    else if (!isFile(mount) && writerOf(writers, mount)) this.#directory(mount);
+    else if (mount.writer) this.#file(mount, `./${source}`);
     else this.#shipped(mount);
   }
 
@@ -177,27 +179,26 @@ class StorageWriter {
     const mounted = literal(tidy(`${path}/${subpath}`));
     this.#bind(mounted, mount);
     this.storage.data ??= mount.value;
-    this.storage.dataMounts.push({ service: name, target, source, path });
+    this.storage.dataMounts.push({
+      service: name,
+      target,
+      source,
+      path,
+      ...(mount.entry && { projectPath: project.files.locate(mount.source) }),
+    });
     return mounted;
   }
 
   /** A file in the dataset. The project's file, if there is one, provides its first contents. */
   #file(mount: Mount, source: string): void {
-    const { unit, image, service } = this.#context;
-    const { entry, value } = mount;
-    // Traefik insists on a private acme.json. A private configuration would be unreadable for a server that drops privileges.
-    const mode = entry?.isExecutable ? "0755" : entry?.isPrivate && entry.bytes === 0 ? "0600" : "0644";
-    const shipped = entry ? this.#ship(mount) : "/dev/null";
-    const user = service.get("user").texts().map(literal);
-    unit.run(
-      "ExecStartPre",
-      "data_file",
-      this.#bindData(mount, source),
-      `--image=${image}`,
-      shipped,
-      mode,
-      ...user,
-    );
+    const { entry, value, writer } = mount;
+    const path = this.#bindData(mount, source);
+    if (writer && isBehindLink(mount, writer)) {
+      const directory = this.#copyOf(writer);
+      this.#runFor(mount, "shared_directory", directory);
+      this.#merge({ ...writer, writer }, directory);
+      this.#runFor(mount, "expect_shared", path);
+    } else this.#deliver(mount, path);
     // Docker keeps a container's own files when it restarts, but Quadlet removes the container.
     if (/\.(db|sqlite)3?$/.test(source) && !mount.isReadOnly)
       value.warn(
@@ -207,20 +208,44 @@ class StorageWriter {
       value.warn(`makes ${source} part of the project's data; if the container only reads it, add :ro`);
   }
 
+  /** Creates or updates a file in the dataset. */
+  #deliver(mount: Mount, path: string): void {
+    const { unit, image, service } = this.#context;
+    const { entry, writer } = mount;
+    // An empty file, such as Traefik's acme.json, is private in every generation.
+    const isBlank = entry?.isPrivate && entry.bytes === 0 && !entry.isExecutable;
+    const isPrivate = isBlank ? unit.generation >= 3 : staysPrivate(this.#context, mount, true);
+    const [open, closed] = entry?.isExecutable ? ["0755", "0700"] : ["0644", "0600"];
+    const shipped = entry ? this.#ship(mount) : "/dev/null";
+    const settings = [isPrivate || isBlank ? closed : open, ...service.get("user").texts().map(literal)];
+    this.#runFor(mount, writer ? "shared_file" : "data_file", path, `--image=${image}`, shipped, ...settings);
+    if (isPrivate) unit.run("ExecStartPre", "make_private", path, ...ownerArguments(this.#context));
+  }
+
+  #copyOf({ source }: Mount): string {
+    return literal(datasetPathOf(this.#context.project.name, `./${source}`));
+  }
+
+  #runFor({ writer }: Mount, ...words: string[]): void {
+    this.#context.unit.run("ExecStartPre", ...(writer ? ["as_reader", this.#copyOf(writer)] : []), ...words);
+  }
+
   #data(mount: Mount, source: string | undefined, isCopied: boolean): string {
     const { unit, image, service } = this.#context;
     const directory = this.#bindData(mount, source);
     const isBind = mount.kind === "project" || mount.kind === "machine";
     const owner = isBind && /^\d+(:\d+)?$/.exec(service.get("user").text() ?? "")?.[0];
     const how = isCopied ? "volume" : "empty_volume";
-    unit.run(
-      "ExecStartPre",
-      how,
-      directory,
-      `--image=${image}`,
-      literal(mount.target),
-      ...(owner ? [owner] : []),
-    );
+    if (mount.writer && !isCopied) this.#runFor(mount, "shared_directory", directory);
+    else
+      unit.run(
+        "ExecStartPre",
+        how,
+        directory,
+        `--image=${image}`,
+        literal(mount.target),
+        ...(owner ? [owner] : []),
+      );
     return directory;
   }
 
@@ -290,28 +315,37 @@ class StorageWriter {
 
   /** A relative directory in the dataset. The project's files in it are merged into the data. */
   #directory(mount: Mount): void {
-    const { project, unit } = this.#context;
+    const { project } = this.#context;
     const { source, entry, value } = mount;
-    const path = source.replace(/(?<=^|\/)\.\.(?=\/|$)/g, "_parent");
     const directory = this.#data(
       mount,
       `./${source}`,
       mount.isBoundVolume === true && mount.isCopied && (entry?.isEmpty ?? true),
     );
     if (!entry || entry.isEmpty) return;
-    const record = literal(`${dataDirectoryOf(project.name)}/shipped/${flatten(path)}.sha256`);
-    unit.run("ExecStartPre", "merge", this.#archived(mount), directory, record);
+    this.#merge(mount, directory);
     if (!mount.isReadOnly)
       value.warn(
         `makes ${project.files.label(source)} part of the project's data: a release copies the files that have changed there, and fails if a container has changed them too, and removes none; if the container only reads them, add :ro`,
       );
   }
 
+  #merge(mount: Mount, directory: string): void {
+    const { project, unit } = this.#context;
+    const path = mount.source.replace(/(?<=^|\/)\.\.(?=\/|$)/g, "_parent");
+    const record = literal(`${dataDirectoryOf(project.name)}/shipped/${flatten(path)}.sha256`);
+    const secrets =
+      unit.generation < 3 ? [] : this.#privateFiles(mount, (file) => this.#deliver(file, this.#copyOf(file)));
+    unit.run("ExecStartPre", "merge", this.#archived(mount, secrets, false), directory, record);
+  }
+
   /** A relative file, or a directory that no container writes to. */
   #shipped(mount: Mount): void {
     const { files } = this.#context.project;
     const { source, entry, value } = mount;
-    if (!entry)
+    if (this.#isEmptyDirectory(mount))
+      value.warn(`names ${files.label(source)}, which does not exist, so an empty directory is mounted`);
+    else if (!entry)
       value.miss(`names ${files.label(source)}, which does not exist; create the file or directory`);
     else if (!mount.isReadOnly)
       value.warn(
@@ -319,22 +353,46 @@ class StorageWriter {
       );
     // /run is usually mounted with noexec.
     const options = [...mount.options, ...(entry?.isExecutable ? ["exec"] : [])];
-    this.#bind(this.#ship(mount), { ...mount, isReadOnly: true, options });
+    const path = this.#ship(mount, staysPrivate(this.#context, mount, false));
+    this.#bind(path, { ...mount, isReadOnly: true, options });
+  }
+
+  /** Git keeps no empty directories. But one that has been deployed is more likely the output of a forgotten build. */
+  #isEmptyDirectory(mount: Mount): boolean {
+    if (mount.entry || !mount.isCreated || isFile(mount)) return false;
+    const { project, unit } = this.#context;
+    return !readDeployedStorage(project.files.deployed)
+      .filter((one) => one.unit.replace("@", "") === `${unit.stem}.service`)
+      .flatMap(({ binds }) => binds)
+      .some(
+        ({ path, target }) =>
+          target === mount.target && path.startsWith(runtime) && !path.endsWith(MISSING_SUFFIX),
+      );
   }
 
   /** Adds a source to the release, and returns its path on the machine. */
-  #ship(mount: Mount): string {
+  #ship(mount: Mount, isPrivate = false): string {
     const { files, findings } = this.#context.project;
     const { source, entry, value } = mount;
     const isAttached = isFile(mount) && (entry?.bytes ?? 0) <= this.#room;
     const read = () => entry && attempt(findings, value, () => files.read(source, ATTACHED_BYTES_MAX));
-    return isAttached
-      ? this.#attached(posix.basename(source), read(), entry?.isExecutable ? "0555" : "0444")
-      : this.#archived(mount, entry?.kind === "directory" ? this.#privateFiles(mount) : []);
+    if (!isAttached) {
+      const secrets =
+        entry?.kind === "directory" ? this.#privateFiles(mount, (file) => this.#shipped(file)) : [];
+      return this.#archived(mount, secrets, true);
+    }
+    const [open, closed] = entry?.isExecutable ? ["0555", "0500"] : ["0444", "0400"];
+    const path = this.#attached(posix.basename(source), read(), isPrivate ? closed : open);
+    if (isPrivate) this.#own(path);
+    return path;
   }
 
-  /** Mounts the private files of a shipped directory one by one, as far as they fit, and returns their names. */
-  #privateFiles(mount: Mount): string[] {
+  #own(path: string): void {
+    this.#context.unit.run("ExecStartPre", "own_file", path, ...ownerArguments(this.#context));
+  }
+
+  /** Ships the private files of a directory one by one, as far as they fit, and returns their names. */
+  #privateFiles(mount: Mount, shipFile: (file: Mount) => void): string[] {
     const { files, findings, sources, root } = this.#context.project;
     const configs = root
       .get("configs")
@@ -346,7 +404,7 @@ class StorageWriter {
       if (covered.some((one) => isWithin(target, one))) return true;
       const entry = files.inspect(source);
       if (!entry || entry.bytes > this.#room || !containerPath[0].test(target)) return false;
-      this.#shipped({ ...mount, source, target, entry });
+      shipFile({ ...mount, source, target, entry });
       return true;
     };
     const list = () => files.privateFiles(mount.source, [...sources, ...configs.map(files.locate)]);
@@ -375,9 +433,19 @@ class StorageWriter {
       isShort ? undefined : item.get(key).text(form);
     const given = setting("target", [/^[^:\p{Cc}]+$/u, "a path without a colon"]) ?? name;
     const target = posix.resolve(kind === "secrets" ? "/run/secrets" : "/", given);
-    const mode = (isShort ? undefined : modeOf(item.get("mode"))) ?? "0444";
+    const { unit, service, writers } = this.#context;
+    const entry = file !== undefined && bytes ? files.inspect(file) : undefined;
+    if (file !== undefined && !file.startsWith("/") && writerOf(writers, { source: tidy(file), entry }))
+      item.warn(`does not show what containers write to ./${tidy(file)}; mount it under volumes, with :ro`);
+    // Passwords are often read by a worker whose user is unknown, and programs check the mode only of keys.
+    const isPrivate =
+      unit.generation >= 3 &&
+      entry?.isPrivate &&
+      (service.get("user").isSet || Buffer.from(bytes ?? []).includes("PRIVATE KEY-----"));
+    const mode = (isShort ? undefined : modeOf(item.get("mode"))) ?? (isPrivate ? "0400" : "0444");
     const [uid, gid] = [setting("uid", forms.count), setting("gid", forms.count)];
     const path = this.#attached(name, bytes, mode, ...((uid ?? gid) ? [`${uid ?? 0}:${gid ?? 0}`] : []));
+    if (unit.generation >= 3 && mode.endsWith("0") && uid === undefined) this.#own(path);
     this.#bind(path, { target, isReadOnly: true, options: /[1357]/.test(mode.slice(-3)) ? ["exec"] : [] });
   }
 
@@ -406,11 +474,23 @@ class StorageWriter {
     return `${runtime}/${name}`;
   }
 
-  #archived({ source, value }: Mount, placeholders: readonly string[] = []): string {
+  #archived(mount: Mount, secrets: readonly string[], isMounted: boolean): string {
     const { project, unit } = this.#context;
     const { archive } = this.storage;
-    const name = this.#uniqueName(posix.basename(source));
-    archive.members.push({ name, path: project.files.locate(source), at: value.at, placeholders });
+    const { source, target, value } = mount;
+    const isEmpty = this.#isEmptyDirectory(mount);
+    const name = this.#uniqueName(posix.basename(source)) + (isEmpty ? MISSING_SUFFIX : "");
+    const mountPoints = (isEmpty || (isMounted && unit.generation >= 3) ? this.#mounts : [])
+      .filter((one) => one.kind === "project" && isWithin(one.target, target))
+      .map((one) => ({ name: posix.relative(target, one.target), isFile: isFile(one) }));
+    archive.members.push({
+      name,
+      path: project.files.locate(source),
+      at: value.at,
+      secrets,
+      isMounted,
+      mountPoints,
+    });
     unit.add("X-Flotilla", "Artifact", archive.name);
     unit.run("ExecStartPre", "unpack", `${quadletDirectory}/${archive.name}`, `${runtime}/@files`);
     return `${runtime}/@files/${name}`;

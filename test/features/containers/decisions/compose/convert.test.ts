@@ -228,7 +228,10 @@ test("a volume's name means what it does in Compose", () => {
 test("what would behave differently than in Compose is reported", () => {
   const reports = (lines: string[], rest = "") => convertWeb(lines, rest).reports.join();
   const php = "  php: { image: php, volumes: [./site/up:/up] }";
-  assert.match(reports(["volumes: [./site:/srv:ro]"], php), "also mount ./site/up:/srv/up:ro");
+  assert.match(
+    convertWeb(["volumes: [./site:/srv:ro]"], php).text("shop-web.container"),
+    "directories/site/up:/srv/up:ro",
+  );
   assert.is(reports(["volumes: [./site:/srv:ro, ./site/up:/srv/up:ro]"], php), "");
   assert.match(reports(['ports: ["192.0.2.7:80:80"]']), "other machines may lack");
   assert.match(reports(["network_mode: service:m"], "  m: { image: m, scale: 2 }"), /^error .*has replicas/);

@@ -1,0 +1,50 @@
+import { generationOf } from "./generation.ts";
+import { isWithin, type Mount } from "./mounts.ts";
+import { literal } from "./quoting.ts";
+import { environmentOf } from "./runtime.ts";
+import { rerenderAdvice } from "./shared-files.ts";
+import type { StorageContext } from "./storage.ts";
+
+// Programs such as OpenSSH and PostgreSQL refuse a key that others can read. A file's owner on the client means nothing in a
+// container, so a private file is given to the container's user.
+
+/** Whether a file keeps a private mode in the container. A file in the dataset has one mode and owner for all its mounts. */
+export function staysPrivate(
+  { project, name, service, allMounts }: StorageContext,
+  { source, entry, value }: Mount,
+  isInDataset: boolean,
+): boolean {
+  if (!entry?.isPrivate) return false;
+  const showsIt = (one: Mount): boolean => one.kind === "project" && isWithin(source, one.source);
+  const names = isInDataset ? [...allMounts].flatMap(([key, all]) => (all.some(showsIt) ? key : [])) : [name];
+  const users = names
+    .flatMap((key) => project.services.get(key)?.get("user").text()?.split(":")[0] ?? [])
+    .filter((user) => user !== "0" && user !== "root");
+  const obstacle = names.some((key) => generationOf(project, `${project.name}-${key}`) < 3)
+    ? rerenderAdvice
+    : new Set(users).size > 1 && "services with different users mount it, so give each its own file";
+  if (obstacle)
+    value.warn(
+      `lets every user of the container read the private file ./${source}, which some programs refuse; ${obstacle}`,
+    );
+  else if (!service.get("user").isSet)
+    value.warn(
+      `gives the private file ./${source} to the image's user; if the program switches to another one and cannot read it, set user, or run chmod o+r on the file`,
+    );
+  return !obstacle;
+}
+
+/** The arguments of the script's `own_file` that select the owner. */
+export function ownerArguments({ project, service, image }: StorageContext): string[] {
+  const user = service.get("user").text();
+  if (user) return [`--image=${image}`, literal(user)];
+  const lists = (key: string, pattern: RegExp): boolean =>
+    service
+      .get(key)
+      .texts()
+      .some((one) => pattern.test(one));
+  // Such a container stays root, and cannot read the files of other users.
+  const staysRoot = lists("cap_drop", /^ALL$/i) && !lists("cap_add", /SETUID$/i);
+  const later = staysRoot ? "0" : /^\d+$/.exec(environmentOf(project, service).get("PUID")?.text ?? "")?.[0];
+  return [`--image=${image}`, "-", ...(later ? [later] : [])];
+}
