@@ -1,0 +1,27 @@
+import { readFileSync, writeFileSync } from "node:fs";
+import { test } from "uvu";
+import { skipFileIf } from "../../needs.ts";
+import { openReader, stepsOfPage } from "../../tools/docs/reader.ts";
+import { openRig, rigAvailable } from "../../tools/rig/rig.ts";
+import { prepareUml, umlPackages } from "../../tools/rig/uml.ts";
+
+skipFileIf(rigAvailable());
+await prepareUml(console.log, { uml: "testing" });
+const rig = await openRig({
+  ...{ name: "test-sync-guide", machines: 3, diskGb: 8 },
+  ...{ kernels: ["own", "own", "own"], uml: "testing", hasNode: true },
+  packages: [...umlPackages, "drbd-utils", "xfsprogs", "wireguard-tools"],
+});
+test.after(() => rig.down());
+
+test("the guide to synchronous volumes works as written, from init to a failover", async () => {
+  const reader = await openReader(rig);
+  const [init, ...rest] = stepsOfPage("guides/sync-volumes.md");
+  await reader.follow([init]);
+  // These kernels have no WireGuard, and are too slow for the default lease.
+  const file = `${reader.home}/cluster.toml`;
+  writeFileSync(file, `private_network = true\n${readFileSync(file, "utf8")}\n[lease]\nttl_ms = 15000\n`);
+  await reader.follow(rest);
+});
+
+test.run();
