@@ -280,6 +280,13 @@ test("synchronous volumes need the modules and the room on every machine", () =>
   assert.match(explainSync(false, obstacles("drbd 8.4.11")), "could use init --storage sync");
   const ubuntu = obstacles("absent-module drbd", "system ubuntu 24.04", "kernel 6.8.0-1-generic");
   assert.match(ubuntu[1], "m2 is missing the kernel module drbd (install linux-image-extra-virtual");
+  const hwe = obstacles(
+    "absent-module drbd",
+    "system ubuntu 24.04",
+    "kernel 6.14.0-1-generic",
+    "kernel-build #1~24.04.1-Ubuntu",
+  );
+  assert.match(hwe[0], "linux-generic-hwe-24.04,");
   assert.match(explainSync(false, obstacles("drbd 9.2.1")), "because m1 has DRBD 9.2.1");
   assert.match(obstacles("disk ext4 9000000000 1048576")[0], "has 1M free");
 });

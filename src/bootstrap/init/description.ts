@@ -35,6 +35,7 @@ export interface Description {
   readonly runsDocker: boolean;
   readonly storage: Storage;
   readonly kernel: string;
+  readonly kernelBuild: string;
   /** Of the kernel modules that synchronous volumes use. */
   readonly absentModules: readonly string[];
   readonly drbdVersion: string | undefined;
@@ -64,6 +65,7 @@ export function parseDescription(output: string): Description {
     podman: /\d+\.\d+/.exec(valuesOf("podman")[0] ?? "")?.[0],
     runsDocker: valuesOf("docker").length > 0,
     kernel: valuesOf("kernel")[0] ?? "",
+    kernelBuild: valuesOf("kernel-build")[0] ?? "",
     absentModules: valuesOf("absent-module"),
     drbdVersion: valuesOf("drbd")[0],
     storage: {

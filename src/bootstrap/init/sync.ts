@@ -11,10 +11,12 @@ const syncPackages = ["drbd-utils", "xfsprogs", "wireguard-tools"];
 /** One volume, and room for the packages. */
 const FREE_BYTES_MIN = DEFAULT_VOLUME_BYTES + 2 ** 30;
 
-function moduleRemedy({ system, kernel }: Description): string {
+function moduleRemedy({ system, kernel, kernelBuild }: Description): string {
   if (!system.startsWith("ubuntu ")) return "install another kernel";
   const flavor = kernel.split("-").slice(2).join("-");
-  return `install ${flavor === "generic" ? "linux-image-extra-virtual" : `linux-modules-extra-${flavor}`}, and reboot`;
+  const backportedTo = /~(\d\d\.\d\d)/.exec(kernelBuild)?.[1];
+  const generic = backportedTo ? `linux-generic-hwe-${backportedTo}` : "linux-image-extra-virtual";
+  return `install ${flavor === "generic" ? generic : `linux-modules-extra-${flavor}`}, and reboot`;
 }
 
 function obstacleOn(machine: Description): string | undefined {

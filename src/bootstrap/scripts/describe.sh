@@ -46,3 +46,4 @@ for module in drbd loop xfs wireguard; do
 done
 { sed -n 's/^version: //p' /proc/drbd || modinfo -F version drbd; } 2>/dev/null | awk '{ print "drbd", $1 }'
 echo "kernel $(uname -r)"
+echo "kernel-build $(uname -v)"

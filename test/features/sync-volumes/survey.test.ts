@@ -20,10 +20,10 @@ const kernel = (release, modules = "drbd loop xfs wireguard", version = "8.4.11"
 const healthy = { ...kernel(RUNNING), "proc/drbd": "version: 8.4.11 (api:1/proto:86-101)" };
 
 /** Runs the survey on an Ubuntu machine that has these files. */
-function survey(files, release = RUNNING) {
+function survey(files, release = RUNNING, build = "9") {
   const root = mkdtempSync(`${tmpdir()}/flotilla-survey-`);
   const programs = [
-    "uname() { echo '#9-Ubuntu SMP'; }; drbdsetup() { :; }; mkfs.xfs() { :; }; ip() { :; }; wg() { :; }",
+    `uname() { echo '#${build}-Ubuntu SMP'; }; drbdsetup() { :; }; mkfs.xfs() { :; }; ip() { :; }; wg() { :; }`,
     `modprobe() { [ -e "/lib/modules/${release}/kernel/$2" ]; }; modinfo() { cat "/lib/modules/$2/kernel/\${*: -1}"; }`,
   ];
   const paths = /\/(proc\/(drbd|sys)|sys\/module|lib\/modules|(etc|run|var\/lib)\/flotilla)/g;
@@ -71,6 +71,7 @@ test("one sentence lists the missing modules, and names a package that follows k
     "machine b is missing the kernel modules drbd, xfs and wireguard: install the package linux-image-extra-virtual, and boot its kernel",
   );
   assert.match(warnings({}, "6.8.0-1020-gcp"), "linux-modules-extra-gcp,");
+  assert.match(whyUnable("b", survey({}, RUNNING, "9~24.04.1"), 0), "linux-generic-hwe-24.04,");
 });
 
 test("a volume without a second copy names the machine that lacks the module", () => {

@@ -265,7 +265,10 @@ enumerate() { # NOUN NAME...
 
 # Ubuntu's package for one release of the kernel would last only until the next update.
 module_remedy() { # RELEASE
-  case $(uname -v):$1 in
+  local build
+  build=$(uname -v)
+  case $build:$1 in
+    *~??.??*Ubuntu*-generic) build=${build#*\~} && echo "install the package linux-generic-hwe-${build:0:5}, and boot its kernel" ;;
     *Ubuntu*-generic) echo "install the package linux-image-extra-virtual, and boot its kernel" ;;
     *Ubuntu*) echo "install the package linux-modules-extra-${1#*-*-}, and boot its kernel" ;;
     *) echo "install another kernel" ;;
