@@ -616,8 +616,10 @@ grow_volume() {
   for ((tries = 0; tries < 6; tries++)); do
     # A resize waits for all pending writes, and meanwhile blocks the commands that end a suspension. If the peer has died, this
     # write waits instead.
-    attempt "write to $mount_point" touch -c "$mount_point" && attempt "write to $mount_point" sync "$mount_point" || return
-    observe
+    if is_connected; then
+      attempt "write to $mount_point" touch -c "$mount_point" && attempt "write to $mount_point" sync "$mount_point" || return
+      observe
+    fi
     if is_connected; then option=--assume-clean; else option=--assume-peer-has-space; fi
     has_spare_capacity || attempt "enlarge the volume" drbdsetup resize "$minor" $option || return
     await 50 has_spare_capacity || continue
