@@ -50,7 +50,7 @@ export const sharingFiles = inFolder(
 export const solitaryFiles = inFolder(
   "test/e2e",
   `cluster/upgrade-sync failover/lease failover/leader-change machine/guest-agent machine/kernel machine/rig
-  storage/sync-wireguard units/resolver`,
+  docs/sync-guide storage/sync-wireguard units/resolver`,
 );
 
 /** These import TypeScript by an absolute path or in a child process, so `npm test` runs them under tsx, uncompiled. */

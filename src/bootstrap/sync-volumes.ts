@@ -86,7 +86,7 @@ export function judgeSurvey(output: string): MachineProblem[] {
     hint: `free some space, or mount another disk at ${copiesDirectory}`,
   };
   return [
-    ...missing.map((what) => ({ message: `DataStandby=sync needs ${what}` })),
+    ...missing.map(({ what, remedy }) => ({ message: `DataStandby=sync needs ${what}: ${remedy}` })),
     ...warnings.map((message) => ({ message })),
     ...(copies.length === 0 && freeBytes < DEFAULT_VOLUME_BYTES ? [space] : []),
   ];

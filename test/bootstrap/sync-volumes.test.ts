@@ -8,10 +8,10 @@ import type { SyncVolume } from "../../src/features/sync-volumes/state.ts";
 
 test("bootstrap names what a machine lacks, and is silent otherwise", () => {
   assert.equal(judgeSurvey("private no\nfree 9000000000\n"), []);
-  const problems = judgeSurvey("missing the program wg\nwarning old kernel\nfree 1048576\n");
+  const problems = judgeSurvey("missing the program wg: install it\nwarning old kernel\nfree 1048576\n");
   assert.match(
     problems.map(({ message }) => message).join(),
-    /needs the program wg,old kernel,.* has 1M free/,
+    /needs the program wg: install it,old kernel,.* has 1M free/,
   );
 });
 

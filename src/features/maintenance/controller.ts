@@ -32,7 +32,7 @@ import {
   standbysOf,
 } from "./decisions.ts";
 import { inhibited } from "./scripts.ts";
-import { isRollingRebootOn, mayLoseData, type RebootSlot } from "./state.ts";
+import { isRebooting, isRollingRebootOn, mayLoseData, type RebootSlot } from "./state.ts";
 
 declare module "../../core/leader/leader.ts" {
   interface Leader {
@@ -315,8 +315,8 @@ function createReboots(context: Leader): Reboots {
     });
   };
   const obstacle = (machine: MachineRecord) => rebootObstacle(situation(), facts(), machine);
-  const hasReturned = ({ id, bootId }: MachineRecord): boolean =>
-    state.rebootTurn?.machine === id && state.rebootTurn.bootId !== bootId;
+  const hasReturned = ({ id }: MachineRecord): boolean =>
+    state.rebootTurn?.machine === id && !isRebooting(state, id);
   const waitsFor = (machine: MachineRecord) =>
     obstacle(machine) ??
     volumes.obstacle(hasReturned(machine) ? undefined : machine.id) ??
@@ -342,7 +342,7 @@ function createReboots(context: Leader): Reboots {
     },
     stepOf: (slot) => {
       const machine = state.machines.get(slot.machine);
-      if (machine?.bootId !== slot.bootId) return "settling";
+      if (!machine || hasReturned(machine)) return "settling";
       return machine.status !== "up" || wasSent(slot) ? "rebooting" : "leaving";
     },
     obstacle,

@@ -33,6 +33,10 @@ export interface RebootSlot extends Boot {
   readonly isLock: boolean;
 }
 
+/** Whether the machine holds the reboot slot, and has not returned yet. */
+export const isRebooting = ({ rebootTurn: slot, machines }: ClusterState, machine: string): boolean =>
+  slot?.machine === machine && slot.bootId === machines.get(machine)?.bootId;
+
 /** Machines that are rebooted one after the other. */
 interface RollingReboot {
   /** Milliseconds since the epoch on the proposer's clock. */
@@ -194,6 +198,6 @@ export const hooks: StateHooks = {
   initial: () => ({ rebootTurn: null, rebootRound: null }),
   commands,
   wording,
-  drains: ({ rebootTurn: slot }, machine) => slot?.machine === machine.id && slot.bootId === machine.bootId,
+  drains: (state, { id }) => isRebooting(state, id),
   restored: () => ({ rebootTurn: null, rebootRound: null }),
 };

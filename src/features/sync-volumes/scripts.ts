@@ -100,7 +100,10 @@ export function parseReport(output: string): FullReport {
 }
 
 export const parseSurvey = (machine: string, output: string): Survey => ({
-  missing: valuesOf(output, "missing"),
+  missing: valuesOf(output, "missing").map((line) => {
+    const [what = "", remedy = ""] = line.split(": ");
+    return { what, remedy };
+  }),
   warnings: valuesOf(output, "warning"),
   deleted: valuesOf(output, "deleted"),
   isPrivate: valuesOf(output, "private")[0] === "yes",

@@ -1,9 +1,9 @@
 // The part of volumes in a planned reboot. It is kept in memory: a new leader prepares the reboot again.
 
 import type { Leader } from "../../../core/leader/leader.ts";
-import type { RebootSlot } from "../../maintenance/state.ts";
+import { isRebooting, type RebootSlot } from "../../maintenance/state.ts";
 import { describeMissing } from "../decisions/observations.ts";
-import { awaitsCopy, dependsOn, isRebooting, isRebuilding } from "../decisions/reboots.ts";
+import { awaitsCopy, dependsOn, isRebuilding } from "../decisions/reboots.ts";
 import { orderFor } from "../decisions/transitions.ts";
 
 export interface VolumeReboots {

@@ -27,8 +27,7 @@ export interface StoredCopy extends Copy {
 
 /** What a machine has of all volumes, and whether it can take another. */
 export interface Survey {
-  /** Each is `WHAT: REMEDY`. */
-  readonly missing: readonly string[];
+  readonly missing: readonly { readonly what: string; readonly remedy: string }[];
   /** About the running kernel and the next one. */
   readonly warnings: readonly string[];
   /** `NAME.ID` of the copies that are up although their files have been deleted. */
@@ -49,11 +48,10 @@ export interface Observations {
 }
 
 /** One sentence about everything that a machine lacks. */
-export function describeMissing(machine: string, missing: readonly string[] = []): string | undefined {
+export function describeMissing(machine: string, missing: Survey["missing"] = []): string | undefined {
   if (missing.length === 0) return undefined;
-  const [things, remedies] = [0, 1].map((part) =>
-    missing.map((line) => line.split(": ")[part]).join(", and "),
-  );
+  const things = missing.map(({ what }) => what).join(", and ");
+  const remedies = missing.map(({ remedy }) => remedy).join(", and ");
   return `machine ${machine} is missing ${things}: ${remedies}`;
 }
 

@@ -1,12 +1,8 @@
 // What a planned reboot has to know about a volume.
 
-import type { ClusterState } from "../../../core/cluster/state.ts";
 import type { SyncVolume } from "../state.ts";
 import { isDeleted, type Observations } from "./observations.ts";
 import { currentReport, isMirroring } from "./transitions.ts";
-
-export const isRebooting = ({ rebootTurn: slot, machines }: ClusterState, machine: string): boolean =>
-  slot?.machine === machine && slot.bootId === machines.get(machine)?.bootId;
 
 /** Whether reboots must wait for the second copy. That of the `next` machine to reboot would be lost again anyway. */
 export function awaitsCopy(name: string, volume: SyncVolume, seen: Observations, next?: string): boolean {

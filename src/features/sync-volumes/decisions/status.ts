@@ -3,11 +3,11 @@
 import type { View } from "../../../core/schedule/view.ts";
 import { formatTimeSpan } from "../../../core/unit/values.ts";
 import type { VolumeStatus } from "../../datasets/routes/volume-status.ts";
+import { isRebooting } from "../../maintenance/state.ts";
 import type { Copy, SyncVolume } from "../state.ts";
 import { hasContents } from "./hooks.ts";
 import { describeMissing, findCopy, isDeleted, type Observations } from "./observations.ts";
 import { FIRST_PORT } from "./ports.ts";
-import { isRebooting } from "./reboots.ts";
 import { survivorRiskMs } from "./survivor.ts";
 import { currentReport, orderFor, replacementDelayMs, usableMachines } from "./transitions.ts";
 import { chooseMachine, statusOf } from "./volume.ts";
@@ -97,7 +97,7 @@ function whyDegraded(view: View, volume: SyncVolume, seen: Observations): string
 /** What may keep a machine from holding a copy, now or after its next boot. One without drbd-utils is not meant to hold any. */
 export function machineWarnings(view: View, machine: string): string[] {
   const { missing = [], warnings = [] } = view.volumeSurveyOf?.(machine) ?? {};
-  const hasTools = !missing.some((line) => line.includes("drbd-utils"));
+  const hasTools = !missing.some(({ remedy }) => remedy.includes("drbd-utils"));
   const isConcerned = (volume: SyncVolume): boolean =>
     orderFor(volume, machine) !== undefined ||
     (hasTools && volume.access !== "down" && statusOf(view, volume.unit, machine) === "up");

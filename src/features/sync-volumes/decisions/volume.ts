@@ -8,11 +8,11 @@ import { refusals, unmatchedMetadata } from "../../../core/schedule/constraint.t
 import { rank } from "../../../core/schedule/schedule.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isWanted, movingTo } from "../../../core/schedule/wanted.ts";
+import { isRebooting } from "../../maintenance/state.ts";
 import { homeOf, type SyncVolume } from "../state.ts";
 import { canHold, declaredBytes, declaredVolume, usesInGroup } from "./hooks.ts";
 import { findCopy, type Observations } from "./observations.ts";
 import { TUNNEL_PREFIX } from "./ports.ts";
-import { isRebooting } from "./reboots.ts";
 import { changeSize } from "./size.ts";
 import { recordDiskError } from "./survivor.ts";
 import {
