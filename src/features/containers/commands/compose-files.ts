@@ -20,6 +20,7 @@ import { type Conversion, convertProject } from "../decisions/compose/convert.ts
 import type { Finding } from "../decisions/compose/findings.ts";
 import type { Entry, ProjectFiles } from "../decisions/compose/load.ts";
 import type { Archive } from "../decisions/compose/storage.ts";
+import { summarizeWarnings } from "../decisions/compose/warnings.ts";
 import { composeScript, placeholderScript } from "../scripts/compose.ts";
 import { isStateDirectory } from "./cluster-keys.ts";
 import { ENTRIES_MAX, findPrivateFiles, findResolver } from "./compose-search.ts";
@@ -100,12 +101,14 @@ export function convertIn(
 
 /** @throws FlotillaError `compose-invalid` with all findings, if one of them is of these kinds */
 export function refuseFindings(findings: readonly Finding[], ...kinds: Finding["kind"][]): void {
-  const count = findings.filter(({ kind }) => kinds.includes(kind)).length;
-  if (count === 0) return;
-  const lines = findings.map(
-    ({ kind, at, message }) => `  ${at}: ${kinds.includes(kind) ? "" : "warning: "}${message}`,
-  );
-  const head = `the Compose project has ${count === 1 ? "an error" : `${count} errors`}`;
+  const errors = findings.filter(({ kind }) => kinds.includes(kind));
+  if (errors.length === 0) return;
+  const warnings = summarizeWarnings(findings.filter(({ kind }) => !kinds.includes(kind)));
+  const lines = [
+    ...warnings.map(({ at, message }) => `  ${at}: warning: ${message}`),
+    ...errors.map(({ at, message }) => `  ${at}: ${message}`),
+  ];
+  const head = `the Compose project has ${errors.length === 1 ? "an error" : `${errors.length} errors`}`;
   throw new FlotillaError("compose-invalid", [head, ...lines].join("\n"), {
     hint: "nothing was changed; docs/reference/compose.md lists the supported keys",
   });

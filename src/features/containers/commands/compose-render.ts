@@ -10,6 +10,7 @@ import { expectDistinctFiles } from "../../../util/file-identity.ts";
 import { checksumOf } from "../../artifacts/commands/checksum.ts";
 import type { Conversion } from "../decisions/compose/convert.ts";
 import { header, type OutputFile } from "../decisions/compose/unit.ts";
+import { summarizeWarnings } from "../decisions/compose/warnings.ts";
 import { isQuadlet, quadletDirectory, serviceOf } from "../options.ts";
 import {
   checksumOfArchive,
@@ -39,7 +40,7 @@ export async function renderCompose(path: string, { output, diff }: Options): Pr
   const { listings, findings: ofArchives } = listArchives(directory, conversion);
   const findings = [...conversion.findings, ...ofArchives];
   refuseFindings(findings, "error");
-  for (const { at, message } of findings) tell(`Warning: ${at}: ${message}`);
+  for (const { at, message } of summarizeWarnings(findings)) tell(`Warning: ${at}: ${message}`);
   for (const { image, context } of conversion.builds)
     tell(`Note: render builds no image; build ${image} from ${pathIn(directory, context)}`);
   if (output === undefined) return printUnits(conversion);

@@ -131,7 +131,7 @@ test("the cluster's keys reach no image and no artifact", async ({ write, run, p
   assert.match(await run(1, "apply shop"), "shop/.containerignore");
 
   write({ "shop/compose.yaml": project("  a: { image: a, volumes: ['.:/site:ro'] }\n") });
-  assert.match(await run(0, "render shop/compose.yaml -o out"), "prod.flotilla is not shipped");
+  assert.match(await run(0, "render shop/compose.yaml -o out"), /is not shipped.*also for .*prod\.flotilla/);
   assert.not.match(readFileSync(place("out/shop-a.files.tar"), "utf8"), "the key");
 });
 
@@ -342,7 +342,7 @@ test("render reads the named file, and searches its directories for Docker's DNS
     "shop/app/a.conf": "resolver 127.0.0.11;",
     "shop/conf/sites/b.conf": "resolver 127.0.0.11;",
   });
-  assert.match(await run(0, "render shop/other.yaml"), /a\.conf names Docker's.*b\.conf names Docker's/s);
+  assert.match(await run(0, "render shop/other.yaml"), /a\.conf names Docker's.*also for \S+b\.conf/);
 });
 
 test("a project can have a virtual address and a failover delay", async ({ write, run, units }) => {

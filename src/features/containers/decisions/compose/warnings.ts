@@ -14,6 +14,7 @@ const ordinaryKinds: readonly RegExp[] = [
   / makes (.+) part of the project's data;/,
   / mounts (.+) read-only, because it ships/,
   /^(.+) is not shipped, because/,
+  / gives the private file (.+) to the image/,
   /^the variable (\S+) is not set/,
   /^(\S+) is followed by a comment/,
   /^(\S+) publishes (\d+), whereas Docker/,
@@ -24,6 +25,10 @@ const ordinaryKinds: readonly RegExp[] = [
 const seriousKinds: readonly RegExp[] = [
   / (?:needs|names) (.+), which does not exist$/,
   / names (.+), which does not exist; create/,
+  / names (.+), which does not exist, so an empty/,
+  / makes the project stateful, only for (.+?):/,
+  / does not show what containers write to (.+?); (.+)/,
+  / read the private file (.+), which some programs refuse/,
   /^(\S+) is bound to an address that other machines/,
   /^(\S+) is bound to an address that the provider/,
   /^(\S+) is bound to loopback/,

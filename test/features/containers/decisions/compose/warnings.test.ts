@@ -15,6 +15,7 @@ const ordinary = [
   ["ports: [8000-8010:80]", "two"],
 ];
 const serious = [
+  ["volumes: [./no-#:/plugins:ro]", "no-two"],
   ["volumes: [./no-#.conf:/a.conf]", "no-two.conf"],
   ["ports: [192.0.2.1:80:80]", "two"],
   ["ports: [127.0.0.1:80:80]", "two"],
@@ -37,7 +38,7 @@ for (const kind of [...ordinary, ...serious])
     const names = ["one", "two"];
     const services = names.map((name) => `  ${name}: { image: app, ${kind[0].replace("#", name)} }\n`);
     const messages = summarize({
-      "compose.yaml": `services:\n${services.join("")}  last: { image: app, develop: {} }
+      "compose.yaml": `services:\n${services.join("")}  last: { image: app, develop: {}, volumes: [/data] }
 volumes: { one: { external: true }, two: { external: true } }`,
       ...Object.fromEntries(
         names.flatMap((name) => ["/job", ".conf", ".db"].map((end) => [name + end, "x"])),
