@@ -1,5 +1,5 @@
 import { spawn } from "node:child_process";
-import { readFileSync, statSync, writeFileSync } from "node:fs";
+import { statSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import type { Client } from "../../../api/client/client.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
@@ -7,6 +7,7 @@ import { showProgress } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { supports } from "../../../core/format.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import { readBytes } from "../../../util/text-file.ts";
 import { planBuilds } from "../decisions/compose/build-plan.ts";
 import type { Conversion } from "../decisions/compose/convert.ts";
 import type { Finding } from "../decisions/compose/findings.ts";
@@ -79,13 +80,15 @@ export async function buildImages(
   });
 }
 
+const DOCKERFILE_BYTES_MAX = 16 * 2 ** 20;
+
 /** Empty if there is none, which the engine reports. */
 function readDockerfile({ inline, dockerfile, context }: Build, { directory }: Directories): string {
   const paths = dockerfile ? [dockerfile] : dockerfileNames.map((name) => join(context, name));
   const found = paths
     .map((path) => resolve(directory, path))
     .find((path) => statSync(path, { throwIfNoEntry: false })?.isFile());
-  return inline ?? (found ? readFileSync(found, "utf8") : "");
+  return inline ?? (found ? new TextDecoder().decode(readBytes(found, DOCKERFILE_BYTES_MAX)) : "");
 }
 
 const explicitPlatform = ({ options }: Build): string | undefined =>
