@@ -19,6 +19,8 @@ interface ParserHooks {
   readUnit?(ctx: ParseContext, stated: Pick<Unit, "mount" | "fleet">): Partial<Unit>;
   /** Adds warnings after all options have been read. */
   warn?(ctx: ParseContext): void;
+  /** Whether the contents of this file can change without a restart of the unit. */
+  isUnusedAtRuntime?(unit: Unit, file: Attachment): boolean;
 }
 
 /** The units that a feature generates for a user's unit. They are started, stopped and destroyed with it. */

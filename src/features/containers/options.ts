@@ -9,6 +9,7 @@ import { FlotillaError } from "../../util/error.ts";
 import type { Bundle } from "../artifacts/options.ts";
 import { readClaims } from "./options/claims.ts";
 import { dataDirectoryOf, isNamedAfter, type Membership, membershipOf } from "./options/compose.ts";
+import { servesOnlyPull } from "./options/credentials.ts";
 
 /** A Quadlet file (podman-systemd.unit(5)), or a drop-in of one as `web.container.d/10-x.conf`. */
 export interface QuadletFile {
@@ -196,6 +197,7 @@ function readMembership(ctx: ParseContext): Partial<Unit> {
 export const hooks: OptionHooks = {
   options,
   readUnit: (ctx) => ({ ...readMembership(ctx), claims: readClaims(ctx) }),
+  isUnusedAtRuntime: servesOnlyPull,
   bundle: {
     of: ({ flotilla }: Unit) => flotilla.image && bundleOf(flotilla.image),
     isMentioned: mentionsPin,

@@ -2,8 +2,10 @@ import type { UnitView } from "../../../api/contract/unit.ts";
 import { differenceOf } from "../../../cli/output/diff.ts";
 import { describeSecrets } from "../../../cli/units/local-unit.ts";
 import { lossOf } from "../../../cli/units/scale-plan.ts";
+import { withOtherImage } from "../../containers/decisions/pin.ts";
 import { projectsAmong, servicesAmong } from "../../containers/options/compose.ts";
-import type { Change, Plan } from "./plan.ts";
+import { isQuadlet } from "../../containers/options.ts";
+import { type Change, type Plan, parseKnown } from "./plan.ts";
 import { needsVerification } from "./stages.ts";
 
 type Call = (machine: NonNullable<UnitView["machine"]>) => string;
@@ -90,7 +92,8 @@ function describeChange(change: Change, call: Call): string {
 /** Instances differ as their template does, so the same difference is shown once. `shown` has the unit of each. */
 function differenceFor({ name, contents, local, known }: Change, shown: Map<string, string>): string[] {
   if (contents === "same" || contents === "new") return [];
-  const lines = differenceOf(local, known);
+  const lines = shortDifferenceOf(local, known);
+  if (lines.length === 1) return lines;
   if (lines.length === 0)
     return [`secret changed: ${describeSecrets(local) || "inherited from its template"}`];
   const body = lines.filter((line) => !/^(---|\+\+\+) /.test(line)).join("\n");
@@ -98,6 +101,21 @@ function differenceFor({ name, contents, local, known }: Change, shown: Map<stri
   if (like !== undefined) return [`same changes as ${like}`];
   shown.set(body, name);
   return lines;
+}
+
+/** Shows a changed image in one line, instead of its layers and each command that names it. */
+function shortDifferenceOf(local: Change["local"], known: Change["known"]): string[] {
+  const to = local.unit.flotilla.image;
+  const from = to && known && parseKnown(known).flotilla.image;
+  if (!from || (from.id === to.id && from.reference === to.reference)) return differenceOf(local, known);
+  const files = (known.files ?? []).map((file) =>
+    file.text && isQuadlet(file.name) ? { ...file, text: withOtherImage(file.text, from, to) } : file,
+  );
+  const images = [from, to].map(({ reference, id }) => `${reference} (${id.slice(0, 12)})`);
+  return [
+    `image: ${images.join(" -> ")}`,
+    ...differenceOf(local, { ...known, text: withOtherImage(known.text, from, to), files }),
+  ];
 }
 
 function summarize({ changes, removed, stuck, surplus, unchanged }: Plan): string {

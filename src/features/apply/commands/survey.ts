@@ -129,6 +129,7 @@ export async function survey(
           isDryRun: dryRun,
           repinWith: rerender ? undefined : "apply --rerender",
           warn: (warning) => warnings.push(warning),
+          readCredentials: async () => compose && tree.read(join(directory, "auth.json")),
           revise,
           onPullFailure: (reference, { message }) => {
             if (!compose?.buildable?.includes(reference)) return;

@@ -14,6 +14,7 @@ import { isUnfitMachine } from "../../artifacts/options.ts";
 import { rethrowFor } from "../decisions/compose/hints.ts";
 import { credentialsOf, isLocalImage, platformOf, wantedImageOf, withPin } from "../decisions/pin.ts";
 import { projectOf } from "../options/compose.ts";
+import { isCredentials } from "../options/credentials.ts";
 import { type Image, mentionsPin, type PinnedImage, sourceOfGenerated } from "../options.ts";
 import type { PullPolicy } from "../state.ts";
 import { findLocalImage, type LocalImage } from "./image-engine.ts";
@@ -37,6 +38,8 @@ export interface PinOptions {
   readonly isDryRun?: boolean;
   /** The command starts no unit, so an image may be pushed later. */
   readonly isIdle?: boolean;
+  /** Reads the registry credentials for the units of a Compose project. */
+  readCredentials?(): Promise<string | undefined>;
   warn(warning: Warning): void;
   onPullFailure?(reference: string, error: FlotillaError): void;
 }
@@ -109,7 +112,8 @@ function createPinner(session: Session, options: PinOptions, defaultPolicy: Pull
     }
     const key = `${reference} ${targetOf(unit)}`;
     const resolve = async (): Promise<Image | undefined> => {
-      if (!isLocalImage(reference)) return pull(session, local, reference, kept, warn);
+      if (!isLocalImage(reference))
+        return pull(session, await withCredentials(local, options), reference, kept, warn);
       const found = await findLocal(reference, kept);
       const lack = "neither Podman nor Docker on this host has it";
       if (!found && !kept && runsOtherTag(earlier, reference) && !(await isOnMachines(session, local)))
@@ -209,6 +213,20 @@ function mayStayUnpinned(
   if (error.code === "artifact-no-space") return !wasPinned;
   // If the pull is refused for this reason, no machine can run the image. Without a pin, the credentials are not used.
   return isUnfitMachine(error) && wasDelivered && !(wasPinned && credentialsOf(unit) !== undefined);
+}
+
+/** The unit as it is sent for a pull, which stores nothing. */
+async function withCredentials(local: LocalUnit, { readCredentials }: PinOptions): Promise<LocalUnit> {
+  const { unit, files } = local;
+  const declared = unit.attachments.find(isCredentials)?.name;
+  if (projectOf(unit) === undefined || files.some(({ name }) => name === declared)) return local;
+  const text = await readCredentials?.();
+  if (text === undefined) return local;
+  return {
+    ...local,
+    unit: declared ? unit : { ...unit, text: `${unit.text}\n[X-Flotilla]\nSecret=auth.json\n` },
+    files: [...files, { kind: "file", name: declared ?? "auth.json", text }],
+  };
 }
 
 const requestPull = ({ client }: Session, local: LocalUnit) =>

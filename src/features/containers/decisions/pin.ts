@@ -3,6 +3,7 @@ import { contextOf, listOf } from "../../../core/unit/parse-context.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { splitWords } from "../../../core/unit/values.ts";
 import { artifactPath } from "../../artifacts/options.ts";
+import { isCredentials } from "../options/credentials.ts";
 import { bundleOf, isContainer, isImageReference, type PinnedImage } from "../options.ts";
 
 /** The image that a generated service names. */
@@ -71,9 +72,17 @@ const loaderName = "podman.sh";
 const loadingLine = (image: PinnedImage): string =>
   `ExecStartPre=-/bin/sh ${artifactPath(bundleOf(image))}/${loaderName} load\n`;
 
+const pinOption = /^PinnedImage=(.*\\\n)*.*\n/m;
+
+function pinLine({ reference, id, layers, volumes = [] }: PinnedImage): string {
+  const paths = volumes.map((path) => encodeURI(path).replaceAll("%", "%%"));
+  const words = [reference, ...[id, ...layers].map((hash) => `sha256:${hash}`), ...paths];
+  return `PinnedImage=${words.join(" \\\n  ")}\n`;
+}
+
 /** The text of a service for which `wantedImageOf` has a result, changed so that it runs exactly this image. */
 export function withPin(text: string, image: PinnedImage): string {
-  const { reference, id, layers, volumes = [] } = image;
+  const { reference, id } = image;
   const place = findImage(text, reference);
   const file = parseUnitFile(text, reference);
   // The script of a Compose project fills new volumes from the image.
@@ -92,10 +101,8 @@ export function withPin(text: string, image: PinnedImage): string {
     return { ...entry, text: `${load}${before}--pull=never sha256:${id}${after}` };
   });
   const section = entries.findLast(({ kind }) => kind === "section")?.text.trim();
-  const paths = volumes.map((path) => encodeURI(path).replaceAll("%", "%%"));
-  const value = [reference, ...[id, ...layers].map((hash) => `sha256:${hash}`), ...paths].join(" \\\n  ");
   const head = section === "[X-Flotilla]" ? "" : "\n[X-Flotilla]\n";
-  return `${serializeUnitFile({ ...file, entries }).trimEnd()}\n${head}PinnedImage=${value}\n`;
+  return `${serializeUnitFile({ ...file, entries }).trimEnd()}\n${head}${pinLine(image)}`;
 }
 
 /** The inverse of `withPin`, for a generated service. */
@@ -105,9 +112,16 @@ export function withoutPin({ text, flotilla: { image } }: Unit): string {
     .replace(loadingLine(image), "")
     .replaceAll(` --image=sha256:${image.id} `, ` --image=${image.reference} `)
     .replace(`--pull=never sha256:${image.id}`, image.reference)
-    .replace(/^PinnedImage=(.*\\\n)*.*\n/m, "");
+    .replace(pinOption, "");
 }
 
-/** The registry credentials of a unit: a secret in the format of containers-auth.json(5). */
 export const credentialsOf = ({ attachments }: Unit): string | undefined =>
-  attachments.find(({ name, isSecret }) => isSecret && /(^|[.-])auth\.json$/.test(name))?.text;
+  attachments.find(isCredentials)?.text;
+
+/** The text of a pinned service or of its Quadlet file, with another image. */
+export const withOtherImage = (text: string, from: PinnedImage, to: PinnedImage): string =>
+  text
+    .replace(pinOption, () => pinLine(to))
+    .replaceAll(from.id, to.id)
+    .replaceAll(` --image=${from.reference} `, ` --image=${to.reference} `)
+    .replace(`\nImage=${from.reference}\n`, `\nImage=${to.reference}\n`);
