@@ -22,12 +22,13 @@ test.before.each(({ cluster, place }) => {
 });
 
 for (const { version, path } of releasesWith(RECORDING))
-  test(`apply changes no definition that ${version} has submitted`, async ({ cluster, run }) => {
+  test(`apply changes no definition that ${version} has submitted`, async ({ cluster, run, write }) => {
     const units = JSON.parse(gunzipSync(readFileSync(path(RECORDING))).toString());
     // The API would ask for the images and archives.
     await submitUnits(cluster.leader, units, { desired: undefined, replace: false }, (command) =>
       proposeRequest(cluster.leader, command, "recorded"),
     );
+    write({ "shop/auth.json": '{"auths":{"example.test":{"auth":"renewed"}}}' });
     // The units are only submitted, so the plan is to start them.
     const plan = await run(7, "apply shop --prune --dry-run");
     assert.ok(/^\d+ with a state change, \d+ unchanged$/m.test(plan), plan);

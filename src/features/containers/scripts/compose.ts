@@ -9,6 +9,7 @@ const parts = [
   "features/containers/scripts/compose-files.sh",
   "features/health/scripts/container-check.sh",
   "features/containers/scripts/lifecycle.sh",
+  "features/containers/scripts/working-directory.sh",
   "features/containers/scripts/compose.sh",
 ] as const;
 

@@ -113,6 +113,17 @@ test("a VOLUME of the image gets a directory unless it is mounted, and stops a r
   assert.is(call("other_volumes", "--image=db", "-", "/mounted", "/var/a+b"), "0");
 });
 
+test("a missing working directory gets a volume, but never within another mount", () => {
+  usePodman(`case $2 in inspect) echo /declared ;; mount) echo ${top}/app ;; esac`);
+  write(`${top}/app`, { "srv/file": "" });
+  symlinkSync("/data", `${top}/app/link`);
+  const optionFor = (...paths: string[]): string =>
+    call("working_directory", "--image=sha256:1", ...paths) + readFileSync(`${runtime}/@workdir`, "utf8");
+  assert.is(optionFor("/scratch", "/data"), "0WORKDIR_VOLUME=--volume=/scratch\n");
+  for (const paths of [["/srv"], ["/declared/a"], ["/link/a", "/data"], ["/data/a", "/link"]])
+    assert.is(optionFor(...paths), "0", paths.join());
+});
+
 test("a container asks for its former address, but not for ever", () => {
   mkdirSync(`${top}/run/@back`);
   const recall = (): string =>

@@ -1,9 +1,11 @@
 import { isUnitName } from "../../../../core/unit/name.ts";
+import { isBelow } from "../../../../core/unit/values.ts";
 import { pauseLockOf } from "../../../datasets/options/data.ts";
 import type { Dependency } from "./dependencies.ts";
+import { deployedTextOf } from "./generation.ts";
 import { imageOf } from "./images.ts";
 import { type Project, readSource } from "./load.ts";
-import type { Mount } from "./mounts.ts";
+import { type Mount, targetsOf } from "./mounts.ts";
 import { networkOwnerOf, writeNetworks, writePorts } from "./networks.ts";
 import { warnOfProxySettings } from "./proxy-labels.ts";
 import { literal } from "./quoting.ts";
@@ -63,8 +65,7 @@ export function convertService(around: Surroundings, name: string, service: Valu
   unit.identify("Service", name);
   unit.add("Container", "Image", image);
   unit.add("Container", "ContainerName", container);
-  const credentials = image.startsWith("localhost/") ? undefined : readSource(project, "auth.json", service);
-  if (credentials !== undefined) unit.attach("auth.json", credentials);
+  if (!image.startsWith("localhost/")) writeCredentials(unit, project, service);
   writeOrder(unit, around, name, service);
   writeCommand(unit, service);
   const environment = environmentOf(project, service);
@@ -93,6 +94,7 @@ export function convertService(around: Surroundings, name: string, service: Valu
     mounts,
   );
   writeSettings(unit, service);
+  if (unit.generation >= 3) writeWorkingDirectory(unit, service, image, mounts);
   const isEarlier = unit.generation === 1;
   if (!isEarlier) unit.add("Container", "HostName", defaultHostName(around, name, service));
   const pauseLock = pauseLockOf(`${project.name}.service`);
@@ -113,6 +115,35 @@ export function convertService(around: Surroundings, name: string, service: Valu
   if (isApart && replicas > 0) warnOfSeparation(around, name, service);
   if (isReplicated && !(replicas === 0 && storage.data)) checkReplicated(service, storage, mounts);
   return { ...storage, unit, replicas, networks };
+}
+
+/**
+ * The output of `render` carries the registry credentials. `apply` sends them only with the pull, so that new ones change no unit.
+ * A unit that has stored them keeps that copy, because its removal would be a change too.
+ */
+function writeCredentials(unit: UnitWriter, project: Project, service: Value): void {
+  const credentials = readSource(project, "auth.json", service);
+  if (credentials === undefined) return;
+  const isForCluster = project.files.members !== undefined;
+  if (!isForCluster) unit.attach("auth.json", credentials);
+  else if (deployedTextOf(project, unit.stem)?.includes(`\nSecret=${unit.stem}.auth.json\n`))
+    unit.attach("auth.json", undefined);
+}
+
+/** Only the machine can tell whether the image has the directory. On a mount, Podman creates it. */
+function writeWorkingDirectory(
+  unit: UnitWriter,
+  service: Value,
+  image: string,
+  mounts: readonly Mount[],
+): void {
+  const path = service.get("working_dir").text() ?? "";
+  const targets = targetsOf(service, mounts);
+  // Other characters would not survive the variable.
+  if (!/^\/[\w/.+@-]+$/.test(path) || targets.some((target) => isBelow(path, target))) return;
+  unit.run("ExecStartPre", "working_directory", `--image=${image}`, path, ...targets.map(literal));
+  unit.add("Service", "EnvironmentFile", "-%t/flotilla-compose/%N/@workdir");
+  unit.add("Container", "PodmanArgs", "$WORKDIR_VOLUME");
 }
 
 const lowPorts = "net.ipv4.ip_unprivileged_port_start";
