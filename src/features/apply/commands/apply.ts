@@ -51,13 +51,25 @@ async function apply(directory: string, options: Options, command: Command): Pro
   const session = await openSession(command);
   if (options.json) muffle();
   const how = { isPruning: options.prune ?? false, isRetrying: options.retry };
-  const takeSurvey = () => survey(session, directory, how, options).catch(refuseSurvey(options));
+  const takeSurvey = () =>
+    survey(session, directory, how, options).catch(explainRole(options)).catch(refuseSurvey(options));
   if (options.dryRun) return applySurvey(session, await takeSurvey(), directory, options);
   const turn = { directory, timeoutMs: timeoutMsOf(options), isTakingOver: options.takeOver ?? false };
   await takeTurn(session, turn, takeSurvey, (admitted, found) =>
     applySurvey(admitted, found, directory, options),
   );
 }
+
+/** The plain refusal would suggest giving root on all machines to a job that checks untrusted changes. */
+const explainRole =
+  ({ dryRun }: Options) =>
+  (error: unknown): never => {
+    if (!dryRun || !(error instanceof FlotillaError) || !error.message.endsWith("role operate is required"))
+      throw error;
+    throw new FlotillaError(error.code, error.message, {
+      hint: "a dry run of containers runs Podman on the machines; check an untrusted Compose file with flotillactl render compose.yaml, which needs no token",
+    });
+  };
 
 async function applySurvey(
   session: Session,

@@ -22,7 +22,7 @@ export function fakeRegistry({ leader, machineRequests }: ServedCluster) {
     run: async (_script, [verb, ...words], credentials) => {
       if (verb === "save") for (const hash of words) files.set(hash, { size: 1, names: ["@image"] });
       if (verb !== "pull") return "";
-      registry.credentials.push(credentials);
+      registry.credentials.push(String(credentials));
       const id = hashOf(words[0] + registry.version);
       return `pulled ${id} ${hashOf(id)}\nvolumes ${words[0].includes("postgres") ? '{"/var/db":{}}' : null}`;
     },
