@@ -9,7 +9,7 @@ import type { FenceView } from "../api/contract/machine.ts";
 import { nameOfAddress } from "../core/cluster/machine-names.ts";
 import { type FenceDevice, fenceDeviceSchema } from "../core/lease/fence-device.ts";
 import { parseHostKey } from "../core/machine/ssh/host-key.ts";
-import { parseFailoverDelay, parseSize } from "../core/unit/values.ts";
+import { parseFailoverDelay, parseSize, parseTimeSpan } from "../core/unit/values.ts";
 import { pullPolicies, storageMethods } from "../features/containers/state.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { describeFault } from "../util/faults.ts";
@@ -174,6 +174,12 @@ const failoverDelayMs = z
   .transform((value) => (parseFailoverDelay(String(value)) ?? -1) * 1000)
   .refine((ms) => ms >= 0, 'must be a time of at most 1h, such as "30s"');
 
+const poolInterval = z
+  .union([z.string(), z.number()])
+  .transform((value) => (parseTimeSpan(String(value)) ?? 0) / 1000)
+  .refine((seconds) => Number.isInteger(seconds) && seconds >= 1 && seconds <= 60, 'must be 1 to 60 whole seconds, such as "10s"')
+  .transform((seconds) => `${seconds}s`);
+
 const schema = z
   .strictObject({
     name: z.string().regex(/^[a-zA-Z0-9][a-zA-Z0-9-]{0,62}$/, "must contain only letters, digits and '-'"),
@@ -181,6 +187,7 @@ const schema = z
     member_port: port.max(65_534).default(7400),
     packages,
     pool: poolSettings.optional(),
+    pool_interval: poolInterval.optional(),
     private_network: z.boolean().optional(),
     storage: z.enum(storageMethods).optional(),
     pull_policy: z.enum(pullPolicies).optional(),

@@ -3,6 +3,7 @@ import { defaultLease } from "../core/lease/bound.ts";
 import { readDefaultStorage } from "../features/containers/commands/default-storage.ts";
 import { readPullPolicy } from "../features/containers/commands/pull-policy.ts";
 import { DEFAULT_PULL_POLICY } from "../features/containers/state.ts";
+import { readPoolInterval } from "../features/datasets/commands/pool-interval.ts";
 import { clientOf } from "./authority.ts";
 import { isOtherFence, readDevice } from "./cluster-file.ts";
 import {
@@ -70,6 +71,8 @@ export async function dryRunCluster(
     report.changed("cluster", describeDefault("pull_policy", file.pull_policy));
   if (file.storage && file.storage !== (view.storage ?? "snapshots"))
     report.changed("cluster", describeDefault("storage", file.storage));
+  if (file.pool_interval && file.pool_interval !== view.poolInterval)
+    report.changed("cluster", describeDefault("pool_interval", file.pool_interval));
   return view.machines;
 }
 
@@ -89,6 +92,7 @@ async function askCluster(run: Run, { members, credentials }: Assembling): Promi
         machines,
         lease,
         storage: run.file.storage && (await readDefaultStorage(client)),
+poolInterval: run.file.pool_interval && (await readPoolInterval(client)),
         pullPolicy: run.file.pull_policy && (await readPullPolicy(client)),
       };
     } catch {

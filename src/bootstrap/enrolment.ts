@@ -10,6 +10,7 @@ import { nameOf } from "../core/raft/identity.ts";
 import { readDefaultStorage } from "../features/containers/commands/default-storage.ts";
 import { readPullPolicy } from "../features/containers/commands/pull-policy.ts";
 import type { PullPolicy, StorageMethod } from "../features/containers/state.ts";
+import { readPoolInterval } from "../features/datasets/commands/pool-interval.ts";
 import { sleep } from "../util/clock.ts";
 import { type ClusterFile, readDevice } from "./cluster-file.ts";
 import { forEachMachine, type Run, withoutFailed } from "./run.ts";
@@ -22,6 +23,7 @@ export interface ClusterView {
   readonly machines: readonly MachineView[];
   readonly lease: LeaseAnswer;
   readonly storage?: StorageMethod | undefined;
+  readonly poolInterval?: string | undefined;
   readonly pullPolicy?: PullPolicy | undefined;
 }
 
@@ -141,6 +143,10 @@ export async function enrolMachines(run: Run, client: Client, sites: readonly Si
   await setDefault(run, "storage", run.file.storage, {
     read: () => readDefaultStorage(client),
     write: (storage) => client.call("POST /v1/default-storage", { body: { storage } }),
+  });
+  await setDefault(run, "pool_interval", run.file.pool_interval, {
+    read: () => readPoolInterval(client),
+    write: (seconds) => client.call("POST /v1/pool-interval", { body: { intervalMs: Number.parseInt(seconds, 10) * 1000 } }),
   });
   const seen = sites.map(({ machine, facts }) => ({ id: facts.machineId, address: machine.address }));
   const view = { machines, members: (await client.call("GET /v1/members")).members };

@@ -12,6 +12,10 @@ name = "harbour"
 # A btrfs pool for Data= on every machine, which gives atomic snapshots and fast failover. To grow it, raise the size. Default: none.
 # pool = { size = "20G" }     # a preallocated file in /var/lib; or an empty disk or partition: { device = "/dev/sdb" }
 
+# How often changed data in the pool are copied to their standby, from 1s to 1min, unless a service sets DataInterval=. A deployed
+# service adopts it with its next change. Default: every minute, whether or not the data have changed.
+# pool_interval = "10s"
+
 # true: only these machines can read or send traffic on their network, so DataStandby=sync does not use WireGuard.
 # private_network = false
 
@@ -37,7 +41,7 @@ name = "harbour"
 # [lease]
 # ttl_ms = 2400
 # grace_ms = 500
-# failover_delay = "30s"      # FailoverDelay= of units that do not set it; default: 30s with Data=, otherwise 0
+# failover_delay = "30s"      # FailoverDelay= of units that do not set it; default: 30s with Data= (unless DataStandby=sync), otherwise 0
 
 # Members serve DNS names for running units (app-redis.flotilla). systemd-resolved on each machine is configured to use them.
 # [dns]

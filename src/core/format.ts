@@ -58,6 +58,7 @@ export const introducedIn = {
   "sync-volumes": 12,
   "volume-creation": 13,
   incidents: 13,
+  "pool-interval": 13,
   "default-storage": 13,
   "tunnel-prefix": 13,
   "lost-writes": 13,

@@ -20,8 +20,7 @@ export interface Application {
 const snapshotOptions = `# It copies this directory to a second machine. A failover loses the writes since the last copy.
 Data=/var/lib/store
 DataStandby=yes
-DataInterval=30s
-# To lose no synced write, replace the two lines above with this one, and add the packages that cluster.toml names for it.
+# To lose no synced write, replace the line above with this one, and add the packages that cluster.toml names for it.
 # Redis syncs every write with --appendfsync always.
 # DataStandby=sync
 # Fail over at once. Without this line, the service first waits 30 s for its machine, and keeps running through short network failures.

@@ -113,6 +113,16 @@ const syncSettings = [
   ...setting("storage", "sync"),
 ];
 
+const copySettings = [
+  "",
+  "# Data in a pool are copied to a second machine this often, while they change. A failover loses the writes since the last copy.",
+  ...setting("pool_interval", "10s"),
+  "",
+  "# A service with such copies therefore waits 30 s for an unreachable machine, and is down that much longer after a real failure.",
+  "# With a shorter delay, a brief network failure also loses writes. Other units do not wait, but this key sets the default for all.",
+  '# lease.failover_delay = "30s"',
+];
+
 /** The text of cluster.toml. What all machines have in common is written once. */
 export function formatClusterFile({
   name,
@@ -148,7 +158,7 @@ export function formatClusterFile({
     "",
     "# Bootstrap installs these packages on every machine, and leaves their services disabled.",
     ...setting("packages", packages),
-    ...(isSync ? syncSettings : poolSettings(pool)),
+    ...(isSync ? syncSettings : [...poolSettings(pool), ...copySettings]),
     "",
     "# A container keeps its image until you change the name or run `flotillactl apply --pull`.",
     ...setting("pull_policy", "missing"),

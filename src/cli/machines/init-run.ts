@@ -231,6 +231,7 @@ export async function runInit(
     ...(compose === undefined ? [] : [`The application is the Compose project in ${compose}`]),
     ...(isSync ? [] : explainPool(pool)),
     explainSync(isSync, obstacles),
+    "No backup outside the cluster is configured; see docs/guides/backups.md",
     ...(machines.length < 3
       ? ["Failover needs three members; docs/guides/install.md shows how to add them later"]
       : []),

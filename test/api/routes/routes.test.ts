@@ -77,6 +77,8 @@ operate  POST   /v1/datasets/:name/import
 operate  POST   /v1/datasets/:name/upgrade
 admin    POST   /v1/datasets/:name/delete-directory
 admin    DELETE /v1/datasets/:name
+read     GET    /v1/pool-interval
+admin    POST   /v1/pool-interval
 operate  POST   /v1/replica-sets/:name/switchover
 read     GET    /v1/members
 admin    POST   /v1/members

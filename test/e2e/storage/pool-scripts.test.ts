@@ -194,4 +194,72 @@ test("a history that takes no space survives a neighbour that fills the pool", (
   assert.equal([snapshots("home").length, snapshots("standby").length], [3, 3]);
 });
 
+/** A run of the unit in a cluster with pool_interval. */
+const frequentRun = `BACKUP_FREQUENT=yes BACKUP_WHILE=db.service BACKUP_KIND=redis btrfs-copy.sh save 2>&1`;
+const check = (variables = "") => on("home", `${variables} ${frequentRun}`);
+const withoutSystemd = () => host("ln -s /bin/true systemctl; ln -s /bin/true systemd-run");
+
+test("an unchanged dataset gets no snapshot, and every kind of change gets one", () => {
+  withoutSystemd();
+  change("touch nocow; chattr +C nocow; head -c 64K /dev/zero | tee mapped >>nocow");
+  for (const script of [
+    "true",
+    "touch -r file /var/lib/time; echo lost >file; touch -r /var/lib/time file",
+    "dd if=/dev/urandom of=nocow bs=4K count=1 conv=notrunc oflag=direct",
+    "chmod 600 file",
+    "mv file renamed",
+    "rm renamed",
+  ]) {
+    change(script);
+    assert.match(check(), "replicated snapshot", script);
+    change(`cat *; date +%N >${POOL}/neighbour`);
+    assert.is(check(), "", script);
+  }
+  assert.is(snapshots("standby").length, 6);
+  // One mapping stays open across the runs, and is never synced.
+  change(`python3 -c 'import mmap, os
+page = mmap.mmap(os.open("mapped", os.O_RDWR), 0)
+for value in 1, 2:
+  page[0] = value
+  assert os.system("${frequentRun}") == 0'`);
+  expectReplicated();
+  change("btrfs subvolume create nested");
+  check();
+  change("echo 1 >nested/file");
+  check();
+  expectReplicated();
+});
+
+test("unchanged data are sent to a new standby, and to one that has lost them", () => {
+  withoutSystemd();
+  check();
+  check("BACKUP_COPY=2");
+  assert.match(snapshots("standby").at(-1), /^\d+_\d+_2_/);
+  on("standby", `btrfs subvolume delete ${LATEST}`);
+  check("BACKUP_COPY=2");
+  expectReplicated();
+  on("standby", `directories.sh delete ${DATA} ${COPIES} 0`);
+  check("BACKUP_COPY=2");
+  expectReplicated();
+  assert.match(attempt("home", `BACKUP_COPY=2 BACKUP_NEWEST=5 ${frequentRun}`).stdout, "backup-stale:");
+  host("ln -sf /bin/false ssh");
+  assert.is.not(attempt("home", `BACKUP_COPY=2 ${frequentRun}`).status, 0);
+});
+
+test("history thins out to hours and days", () => {
+  const timesOf = (count, stepS, from) =>
+    Array.from({ length: count }, (_, at) => new Date(Date.parse(from) + at * stepS * 1000).toISOString());
+  const days = timesOf(20, 43_200, "2020-01-01");
+  const hours = timesOf(48, 1_800, "2020-01-11");
+  const minutes = timesOf(60, 30, "2020-01-12");
+  const names = [...days, ...hours, ...minutes].map((time, at) => `${`${at}`.padStart(12, "0")}_1_1_${time}_${at}x_m`);
+  on("standby", `mkdir ${COPIES}; cd ${COPIES}; mkdir ${names.join(" ")}`);
+  on("home", "BACKUP_PINNED=0x btrfs-copy.sh save");
+  const last = (count, times) => times.filter((_, at) => at % 2 === 1).slice(-count);
+  assert.equal(
+    snapshots("standby").slice(0, -1).map((name) => name.split("_")[3]),
+    [days[0], ...last(6, days), ...last(24, hours), ...last(9, minutes.slice(0, 40)), ...minutes.slice(-19)],
+  );
+});
+
 test.run();

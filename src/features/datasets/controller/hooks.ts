@@ -37,6 +37,7 @@ import { pinHoldersOf } from "../state/pins.ts";
 import { followLostWrites } from "./lost-writes.ts";
 import { secureData } from "./moves.ts";
 import { followPools } from "./pools.ts";
+import { asRoutineRun, createRunBatches } from "./run-batches.ts";
 import { followSnapshotCosts } from "./snapshot-costs.ts";
 import { followWalArchives } from "./wal-archives.ts";
 
@@ -139,11 +140,13 @@ function followBackups(context: LeaderContext): Part {
   /** The start of the run that was recorded last, by backup unit. */
   const counted = new Map<string, number>();
   const { decide, perform } = agreeOn(context, (now, by) => decideBackup(now, by, counted.get(by)));
+  const recordInBatch = createRunBatches(context);
   const queue = createQueue<Command>(context, {
     decide,
     perform: async (by, command) => {
       if (command.kind === "saved") await flushUncommitted(context, command);
-      await perform(by, command);
+      const routine = command.kind === "saved" && asRoutineRun(context.view, command);
+      await (routine ? recordInBatch(routine) : perform(by, command));
       if (command.kind === "saved") counted.set(by, command.startedAt);
     },
   });
@@ -278,29 +281,64 @@ interface Installation {
   readonly grants: readonly Grant[];
 }
 
+interface Grants extends Part {
+  /** Lets a service reach its snapshots on a former standby. A change of leader ends that early. */
+  grantTemporarily(unit: string, machine: string, ms: number): Promise<void>;
+}
+
 /** Keeps the replication keys on each machine equal to its grants. Clusters without such keys are never touched. */
-function installGrants(context: LeaderContext): Part {
+function installGrants(context: LeaderContext): Grants {
   const { view, clock, controllers } = context;
   const installed = new Map<string, Installation>();
-  return createQueue<Installation>(context, {
+  const temporary = new Set<{
+    readonly unit: string;
+    readonly machine: string;
+    readonly cancel: () => void;
+  }>();
+  const dueOn = (machine: string): Grant[] =>
+    grantsOn(
+      view,
+      machine,
+      clock.wall(),
+      [...temporary].flatMap((one) => (one.machine === machine ? one.unit : [])),
+    );
+  const install = async (machine: string, { link, grants }: Installation): Promise<void> => {
+    if (grants.length > 0) await link.writeFiles(accessFiles(grants));
+    await link.authorizeReplication(grants);
+    installed.set(machine, { link, grants });
+  };
+  const queue = createQueue<Installation>(context, {
     decide: (machine) => {
       const link = controllers.get(machine)?.link;
       const before = installed.get(machine);
       const keys = [...view.state.newestData.values()].flatMap((dataset) => dataset.keys ?? []);
       if (!link || (keys.length === 0 && !before?.grants.length)) return {};
       const wallMs = clock.wall();
-      const grants = grantsOn(view, machine, wallMs);
+      const grants = dueOn(machine);
       if (before?.link !== link || JSON.stringify(before.grants) !== JSON.stringify(grants))
         return { task: { link, grants } };
       const overlapsMs = keys.map(({ since }) => since + OVERLAP_MS - wallMs).filter((ms) => ms > 0);
       return overlapsMs.length > 0 ? { againMs: Math.min(...overlapsMs) } : {};
     },
-    perform: async (machine, { link, grants }) => {
-      if (grants.length > 0) await link.writeFiles(accessFiles(grants));
-      await link.authorizeReplication(grants);
-      installed.set(machine, { link, grants });
-    },
+    perform: install,
   });
+  return {
+    look: queue.look,
+    end: () => {
+      for (const { cancel } of temporary) cancel();
+      queue.end();
+    },
+    grantTemporarily: async (unit, machine, ms) => {
+      const revoke = (): void => {
+        temporary.delete(grant);
+        queue.look([machine]);
+      };
+      const grant = { unit, machine, cancel: clock.after(ms, revoke) };
+      temporary.add(grant);
+      await install(machine, { link: linkTo(context, machine), grants: dueOn(machine) });
+      queue.look([machine]);
+    },
+  };
 }
 
 /** Checks replicas, and sets damaged ones aside. */
@@ -325,7 +363,7 @@ function checkReplicas(context: LeaderContext): Part {
 }
 
 /** Carries out the decisions about datasets. It is notified of units and of machines. */
-function createDatasets(context: LeaderContext): Part {
+function createDatasets(context: LeaderContext): Grants {
   const { state, catalog } = context.view;
   const grants = installGrants(context);
   /** Machines that were given keys. Any change of a unit may revoke these. */
@@ -363,6 +401,10 @@ function createDatasets(context: LeaderContext): Part {
         : [...new Set(names.map(catalog.group))].flat().filter((unit) => state.newestData.has(unit));
       for (const queue of queues) queue.look(units);
     },
+    grantTemporarily: (unit, machine, ms) => {
+      standbys.add(machine);
+      return grants.grantTemporarily(unit, machine, ms);
+    },
     end: () => {
       for (const queue of [...queues, grants]) queue.end();
     },
@@ -397,6 +439,7 @@ declare module "../../../core/leader/leader.ts" {
   interface Leader {
     /** Moves units back to the machine that has their newest data. */
     readonly dataReturn: RecoveryController;
+    readonly datasets: Grants;
   }
 }
 
@@ -412,7 +455,7 @@ export const hooks: ControllerHooks = {
       watches: ["units"],
       create: (leader) => createRecoveryController(leader, leader.plannedMoves, decideDataReturn),
     },
-    { label: "datasets", watches: ["units", "machines"], create: createDatasets },
+    { name: "datasets", watches: ["units", "machines"], create: createDatasets },
     { label: "pools", watches: ["machines"], create: followPools },
   ],
   prepareMove: secureData,

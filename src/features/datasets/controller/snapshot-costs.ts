@@ -35,6 +35,8 @@ interface Reading extends Source {
 
 /** The shortest time between two readings of a journal, in milliseconds. Runs may end every few seconds. */
 const INTERVAL_MS = 30_000;
+/** A reading costs as much as several runs that find no change. */
+const FREQUENT_INTERVAL_MS = 300_000;
 
 export function followSnapshotCosts(leader: Leader): SnapshotCosts {
   const { view, clock, controllers, watchers } = leader;
@@ -50,7 +52,8 @@ export function followSnapshotCosts(leader: Leader): SnapshotCosts {
     decide: (unit) => {
       const [source, last] = [sourceOf(unit), readings.get(unit)];
       if (!source || source.savedAt === last?.savedAt) return {};
-      const againMs = last ? last.readMs + INTERVAL_MS - clock.now() : 0;
+      const { isFrequent } = view.catalog.get(source.by)?.flotilla.backup ?? {};
+      const againMs = last ? last.readMs + (isFrequent ? FREQUENT_INTERVAL_MS : INTERVAL_MS) - clock.now() : 0;
       return againMs > 0 ? { againMs } : { task: source };
     },
     perform: async (unit, source) => {

@@ -322,13 +322,13 @@ export function withReplicationKey(view: View, record: UnitRecord): UnitRecord {
   };
 }
 
-/** The grants that `machine` must have at `wallMs`. It must have no others. */
-export function grantsOn(view: View, machine: string, wallMs: number): Grant[] {
+/** The grants that `machine` must have at `wallMs`. `readers` are services that read their former replica there. */
+export function grantsOn(view: View, machine: string, wallMs: number, readers: readonly string[] = []): Grant[] {
   return [...view.state.newestData].flatMap(([unit, { keys, paths, copy, fallback }]) => {
     const isStandby = [copy?.machine, fallback?.copy.machine, ...pinHoldersOf(view.state, unit)].includes(
       machine,
     );
-    if (!keys || !paths || !isStandby || !needsKey(view, unit)) return [];
+    if (!keys || !paths || !(isStandby || readers.includes(unit)) || !needsKey(view, unit)) return [];
     const former = keys.former !== undefined && wallMs < keys.since + OVERLAP_MS ? [keys.former] : [];
     return [{ unit, paths, keys: [keys.current.public, keys.next.public, ...former] }];
   });

@@ -32,6 +32,8 @@ export interface BackupOptions {
   readonly excludesFiles: boolean;
   /** It replicates to a standby, which the cluster chooses: it sets BACKUP_COPY=. */
   readonly isForMachine: boolean;
+  /** It is made for short intervals: it skips unchanged data, and runs as one process. It sets BACKUP_FREQUENT=yes. */
+  readonly isFrequent?: true;
 }
 
 const section = "X-Flotilla";
@@ -58,6 +60,7 @@ export function readBackup(ctx: OptionContext): BackupOptions | undefined {
         splitWords(value, "drop")?.some((word) => /^--i?exclude/.test(word)),
       ),
       isForMachine: words.includes("BACKUP_COPY="),
+      ...(words.includes("BACKUP_FREQUENT=yes") && { isFrequent: true }),
     };
   for (const key of ["BackupMaxAge", "BackupVerify"]) {
     const line = lastOf(ctx, section, key)?.line;

@@ -30,6 +30,8 @@ export interface DataOptions {
   /** Only a repository and DataStandby=restic need one. */
   readonly secret: string | undefined;
   readonly intervalMs: number;
+  /** DataInterval= is set, and overrides the default of the cluster. */
+  readonly hasOwnInterval?: true;
   /** The time between backups to the repository, if there is a standby as well. */
   readonly archiveMs: number | undefined;
   /** Options of `restic forget`; empty: all snapshots are kept. */
@@ -53,6 +55,7 @@ export const hasSnapshots = ({ volumeBytes, secret }: DataOptions): boolean =>
 
 const VOLUME_BYTES_MIN = 512 * 2 ** 20;
 export const DEFAULT_VOLUME_BYTES = 2 * 2 ** 30;
+export const DEFAULT_INTERVAL_MS = 60_000;
 const ARCHIVE_MS = 900_000;
 
 const section = "X-Flotilla";
@@ -137,7 +140,7 @@ function readDeclaration(ctx: OptionContext, isReplicated: boolean): DataOptions
   )
     throw refuse(
       "DataStandby=btrfs supports neither DataKeep= nor hooks other than verify",
-      "btrfs snapshots are atomic, and the last 20 are kept",
+      "btrfs snapshots are atomic, and their retention is fixed",
     );
   const secret = readOption(ctx, "DataSecret", (text) => /^\w[\w.-]*$/.exec(text)?.[0]) ?? "restic.env";
   const intervalMs = readOption(ctx, "DataInterval", parseInterval);
@@ -156,7 +159,8 @@ function readDeclaration(ctx: OptionContext, isReplicated: boolean): DataOptions
         }
       : {
           standby,
-          intervalMs: intervalMs ?? 60_000,
+          intervalMs: intervalMs ?? DEFAULT_INTERVAL_MS,
+...(intervalMs !== undefined && { hasOwnInterval: true }),
           archiveMs: backup && standby ? (archiveMs ?? ARCHIVE_MS) : undefined,
         }),
     keep: readKeep(ctx) ?? defaultKeep,

@@ -5,8 +5,9 @@ import { doBackup, transferSnapshot } from "../scripts/backup.ts";
 import type { BackupOperation, Transfer } from "../scripts/backup-commands.ts";
 import { backupRoutes } from "./backup.ts";
 import { dataRoutes } from "./data.ts";
+import { poolIntervalRoutes } from "./pool-interval.ts";
 
-const routes = [...backupRoutes, ...dataRoutes];
+const routes = [...backupRoutes, ...dataRoutes, ...poolIntervalRoutes];
 
 const machineRequests = (to: ConnectOptionsOf) => ({
   /** Runs an action on the backups that `unit` makes on this machine, and returns its output. */

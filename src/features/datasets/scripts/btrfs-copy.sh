@@ -19,6 +19,9 @@ copies=$directory.copies
 keep=${BACKUP_KEEP:-}
 problem=${RESTORE_PROBLEM:-} # the cluster reads the reason for a failed restore from this file
 
+@UNCHANGED@
+if [ "${1:-}" = save ] && is_unchanged; then ! is_standby_trusted || exit 0; else current=; fi
+
 fail() { # CODE MESSAGE
   echo "$1: $2" >&2
   [ -z "${problem:-}" ] || printf '%s\n' "$1" "$2" >"$problem"
@@ -29,12 +32,14 @@ fail() { # CODE MESSAGE
 
 need_btrfs() {
   local path=$copies
+  [ -z "${has_btrfs:-}" ] || return 0
   command -v btrfs >/dev/null || fail backup-no-btrfs "the btrfs command is not installed on $HOSTNAME: install btrfs-progs"
   until [ -e "$path" ]; do path=$(dirname "$path"); done
   [ "$(stat -f -c %T "$path")" = btrfs ] || fail backup-no-btrfs "$path on $HOSTNAME is not on a btrfs file system"
   mkdir -p -m 700 "$copies"
   # A service that can write to the parent directory must not choose where root reads and writes snapshots.
   [ "$(stat -c %u "$copies")" = 0 ] || fail backup-link "$copies on $HOSTNAME does not belong to root"
+  has_btrfs=yes
 }
 
 list_names() { # oldest first
@@ -76,6 +81,7 @@ receive() { # NAME [PARENT]. The status is 96 for a device file, 97 without room
   parent=${2:-$(list_names | tail -n 2 | sed -n 1p)}
   [ -n "${is_restore:-}" ] || ! is_in_pool || gate=(admit "$parent")
   make_room 20 "$parent"
+  [ -z "${2:-}" ] || [ -d "$copies/$2/data" ] || return 98
   [ -z "${2:-}" ] || alias_parent "$2" "$alias"
   # The stream comes from another machine: it must not write outside this directory, nor to a device that it creates.
   errors=$({ "${gate[@]}" | flock "$copies/.$1" setpriv --bounding-set=-mknod btrfs -q receive --chroot -e "$copies/.$1"; } 2>&1) ||
@@ -110,9 +116,19 @@ forget() { # NAME. A snapshot that is being read stays until a later run.
 
 is_pinned() { grep -qsF ":$(cut -d_ -f5 <<<"$1")" "$copies/pinned"; } # NAME. The cluster keeps it with a revision.
 
+# The pool also keeps the last snapshot of each recent minute, hour and day. Only periods that have a snapshot count, so neither an
+# idle week nor a wrong clock empties the history.
+expired_names() {
+  is_in_pool || { list_names | head -n "-$keep"; return; }
+  list_names | awk -F_ -v keep="$keep" '
+    function is_last_of(width, limit) { return !seen[substr(times[i], 1, width)]++ && ++periods[width] <= limit }
+    { names[NR] = $0; times[NR] = $4 }
+    END { for (i = NR; i > 0; i--) if (is_last_of(16, 20) + is_last_of(13, 26) + is_last_of(10, 9) == 0 && i <= NR - keep) print names[i] }'
+}
+
 prune() {
   local name
-  for name in $(list_names | head -n "-$keep"); do is_pinned "$name" || forget "$name"; done
+  for name in $(expired_names); do is_pinned "$name" || forget "$name"; done
 }
 
 hold() { # NAME
@@ -134,7 +150,7 @@ pack() { # NAME. btrfs verifies the checksums of all data that it reads.
   tar -c --sparse --numeric-owner -C "$copies/$1/data" .
 }
 
-functions=$(declare -f)
+[[ -n ${BACKUP_RESTRICTED:-} || ${1:-} = serve ]] || functions=$(declare -f)
 
 # These functions run on the machine of the service.
 
@@ -151,20 +167,26 @@ skip_login_output() {
   cat
 }
 
+ssh_options=(
+  -F none -i "${BACKUP_KEY:-}" -o BatchMode=yes -o ConnectTimeout=5 -o ServerAliveInterval=5 -o ServerAliveCountMax=2
+  -o HostKeyAlias=copy -o UserKnownHostsFile=none -o "KnownHostsCommand=/bin/echo copy ${BACKUP_HOST_KEY:-}"
+)
+
 at_keeper() { # FUNCTION ARGUMENT... Runs the function as root on the standby.
   [ -n "$BACKUP_COPY" ] || fail backup-no-machine "no standby machine is available"
   if [ -z "${BACKUP_HOST:-}" ]; then
     "$@"
     return
   fi
-  local sudo="sudo -n" options=(
-    -F none -i "$BACKUP_KEY" -o BatchMode=yes -o ConnectTimeout=5 -o ServerAliveInterval=5 -o ServerAliveCountMax=2
-    -o HostKeyAlias=copy -o UserKnownHostsFile=none -o "KnownHostsCommand=/bin/echo copy $BACKUP_HOST_KEY"
-  )
+  local sudo="sudo -n" options=("${ssh_options[@]}")
   # The service is down, and this key exchange takes 0.2 s longer than the others. The leader's connections do not use it either.
   [ "${BACKUP_STOPPED:-}" != yes ] || options+=(-o 'KexAlgorithms=-sntrup*')
   # One login serves a whole run.
-  [ -z "${RUNTIME_DIRECTORY:-}" ] || options+=(-o ControlMaster=auto -o ControlPersist=5 -S "$RUNTIME_DIRECTORY/ssh")
+  if [[ -n ${RUNTIME_DIRECTORY:-} && -S /run/$connection/ssh ]]; then
+    options+=(-S "/run/$connection/ssh")
+  elif [ -n "${RUNTIME_DIRECTORY:-}" ]; then
+    options+=(-o ControlMaster=auto -o ControlPersist=5 -S "$RUNTIME_DIRECTORY/ssh")
+  fi
   [[ $BACKUP_HOST != *" root@"* ]] || sudo=
   # BACKUP_HOST has several words: -p PORT USER@ADDRESS.
   if [ -n "${BACKUP_RESTRICTED:-}" ]; then
@@ -247,7 +269,8 @@ release_space() {
 }
 
 save() {
-  local theirs serial stay name
+  local theirs serial stay name began paused
+  [ -z "${BACKUP_FREQUENT:-}" ] || { check_preconditions; : >"$BACKUP_LOCK.current"; }
   expect_no_link "$directory"
   need_btrfs
   need_subvolume
@@ -257,9 +280,12 @@ save() {
   [ "${BACKUP_STOPPED:-}" != yes ] || keep=
   # Closing descriptor 6 ends a pause.
   trap 'exec 6>&-; release_space' EXIT
+  stay=$(sort -n "$directory.flotilla-stay" | tail -n 1)
+  await_start "$stay"
+  began=${EPOCHREALTIME/./}
+  keep_connection
   theirs=$(at_keeper list_names)
   serial=$({ list_names; echo "$theirs"; } | sort | tail -n 1 | cut -d_ -f1)
-  stay=$(sort -n "$directory.flotilla-stay" | tail -n 1)
   printf -v name '%012d_%012d_%s_%.23sZ_%.8s_%s' $((10#0$serial + 1)) "$stay" "$BACKUP_COPY" "$(date -u +%FT%T.%N)" \
     "$(</proc/sys/kernel/random/uuid)" "${HOSTNAME//[^a-zA-Z0-9.-]/-}"
   begin "$name"
@@ -270,7 +296,10 @@ save() {
     *:files:* | *:freeze:* | *:*:*:*) [ -z "${BACKUP_TAG:-}" ] || { sync -f "$directory"; pause; } ;;
   esac
   take_snapshot "$directory" "$copies/.$name"
-  resume
+  paused=$(resume)
+  exec 6>&-
+  [[ -z $paused || -n ${BACKUP_FREQUENT:-} ]] || echo "$paused"
+  note_snapshot "$name"
   merge_nested "$copies/.$name"
   omit_devices "$copies/.$name"
   holds_data "$copies/.$name/data" || fail backup-empty "$directory is empty"
@@ -289,6 +318,8 @@ save() {
   # The service may need much room at once, so the snapshots that the standby also has are deleted early.
   make_room 50 "$(comm -23 <(list_names) <(echo "$theirs"))"
   make_room 20
+  [ -z "$current" ] || record_current
+  [ -z "${BACKUP_FREQUENT:-}" ] || echo "replicated snapshot $name in $(((${EPOCHREALTIME/./} - began) / 1000)) ms${paused:+; $paused}"
 }
 
 bring() { # NAME. The existing directory is set aside only after the snapshot has been received completely.
@@ -353,7 +384,7 @@ list() { # in the JSON format of restic snapshots
 
 # Units keep their own copy of this script, so later releases must still serve these requests.
 serve() {
-  local request='^(all|[1-9][0-9]*) (list_names|receive|finish|send|measure|pack|expect_room)( [0-9][0-9A-Za-z_:.-]*){0,2}$'
+  local request='^(all|[1-9][0-9]*) (list_names|receive|finish|send|measure|pack|expect_room|hold)( [0-9][0-9A-Za-z_:.-]*){0,2}$'
   [[ $* =~ $request ]] && [[ $2 = list_names || $# -ge 3 ]] || fail backup-store-denied "not a replication request"
   keep=${1#all}
   need_btrfs
@@ -363,6 +394,7 @@ serve() {
 case ${1:-} in
   serve | trim) "$@" ;;
   save | restore)
+    if [ -n "$current" ] && confirm_current; then exit 0; fi
     # A backup and a restore must not run at the same time.
     exec 9>>"$BACKUP_LOCK.btrfs"
     flock 9

@@ -144,6 +144,7 @@ export function dataSteps({ state, catalog }: View, name: string, on: string): D
   // A replica beside the data would be lost with them. An archive unit does not use the standby.
   if (restores === undefined && (copy?.machine === on || archivedBy(name) !== undefined))
     return { environment: [], steps: [...skip, ...backupSteps(stay, where)] };
+  if (backup?.isFrequent) return { environment: [`BACKUP_NEWEST=${stay}`, ...copied], steps: skip };
   return restores === undefined
     ? { environment: copied, steps: [...skip, ...backupSteps(stay, where)] }
     : {

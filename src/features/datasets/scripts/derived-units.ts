@@ -12,6 +12,8 @@ import { resticFunction, resticThroughLogin } from "./transport.ts";
 export interface DataStorage {
   readonly paths: DatasetPaths;
   readonly standby: StandbyMethod | undefined;
+  /** The cluster's pool_interval, if it applies to these data. */
+  readonly poolIntervalMs?: number | undefined;
 }
 
 /**
@@ -22,7 +24,7 @@ export interface DataStorage {
  */
 export function derivedUnitsFor(
   { name, flotilla: { data }, attachments }: Unit,
-  { paths, standby }: DataStorage,
+  { paths, standby, poolIntervalMs }: DataStorage,
 ): Unit[] {
   if (!data) return [];
   const names = derivedNames(name);
@@ -32,7 +34,7 @@ export function derivedUnitsFor(
     standby === undefined
       ? store
       : standby === "btrfs"
-        ? toBtrfsStandby(name)
+        ? { ...toBtrfsStandby(name), isFrequent: poolIntervalMs !== undefined }
         : toResticStandby(name, data, secret);
   const head = `# Derived by Flotilla from Data= of ${name}: change that unit.\n`;
   const unit = (part: string, text: string, files: readonly GivenFile[] = []): Unit =>
@@ -40,11 +42,13 @@ export function derivedUnitsFor(
   const restoreUnit = data.archiveMs === undefined ? method : withArchive(data, method, store);
   const stored = { ...data, ...paths };
   if (!hasSnapshots(data)) return [unit(names.restore, restoreText(name, stored, withoutSnapshots(name)))];
+  // Only the timer follows the cluster. The limits of age and loss stay those of the declaration.
+  const intervalMs = (data.hasOwnInterval ? undefined : poolIntervalMs) ?? data.intervalMs;
   const units = [
     unit(names.restore, restoreText(name, stored, restoreUnit), restoreUnit.files),
     unit(names.backup, backupText(name, name, stored, data.intervalMs, method), method.files),
     // The first run comes at once, because a failover needs a snapshot.
-    unit(names.timer, timerText(name, 3, data.intervalMs)),
+    unit(names.timer, timerText(name, 3, intervalMs)),
   ];
   if (data.archiveMs === undefined) return units;
   return [
@@ -58,6 +62,7 @@ export function derivedUnitsFor(
 /** How snapshots reach one destination: the lines of [Service] for both units and for each, and the files that they need. */
 interface Method {
   readonly standby: StandbyMethod | undefined;
+  readonly isFrequent?: boolean;
   readonly lock: string;
   readonly both: string;
   readonly restore: string;
@@ -271,6 +276,15 @@ ${data.mounts ? mounting : ""}${method.restore}${program ? `\n${programInput(pro
 `;
 }
 
+const conditionLine = (service: string): string =>
+  `ExecCondition=/bin/sh -c '[ "$$BACKUP_STOPPED" = yes ] || exec systemctl is-active --quiet -- ${service}'`;
+
+/** The script checks the condition itself, and skips a run with status 75. systemd logs only the runs that fail. */
+const frequentLines = (service: string): string => `Environment=BACKUP_FREQUENT=yes BACKUP_WHILE=${service}
+SuccessExitStatus=75
+SyslogLevel=notice
+LogLevelMax=notice`;
+
 export const backupText = (
   service: string,
   record: string,
@@ -288,7 +302,7 @@ BackupMaxAge=${Math.max(60, Math.ceil((5 * intervalMs) / 1000))}s
 BackupVerify=7d
 ${commonText(data, method)}
 ${environment({ BACKUP_VERIFY: data.hooks.verify })}
-ExecCondition=/bin/sh -c '[ "$$BACKUP_STOPPED" = yes ] || exec systemctl is-active --quiet -- ${service}'
+${method.isFrequent ? frequentLines(service) : conditionLine(service)}
 ${method.backup}
 `;
 

@@ -6,7 +6,7 @@ import type { SnapshotCost } from "../decisions/snapshot-cost.ts";
 /** Returns the output of measure.sh. */
 export async function measureData(
   connection: Connection,
-  ...args: readonly ["runs" | "room" | "size" | "unarchived", ...string[]]
+  ...args: readonly ["runs" | "room" | "size" | "snapshots" | "unarchived", ...string[]]
 ): Promise<string> {
   const { stdout } = await runScript(connection, {
     shell: "bash",
@@ -19,6 +19,9 @@ export async function measureData(
   });
   return stdout.trim();
 }
+
+/** The only line that a frequent backup unit logs for a snapshot. */
+const SUMMARY = /^replicated snapshot \S+ in (\d+) ms(?:; paused \S+ for (\d+) ms)?$/;
 
 interface Run extends SnapshotCost {
   /** It found recent snapshots of another live cluster. */
@@ -38,6 +41,11 @@ export function parseRuns(journal: string): Run[] {
     const [, pauseMs = 0] = /^paused \S+ for (\d+) ms$/.exec(String(entry["MESSAGE"])) ?? [];
     if (current) current.pauseMs = Math.max(current.pauseMs, Number(pauseMs));
     if (current && String(entry["MESSAGE"]).startsWith("backup-shared:")) current.isShared = true;
+    const summary = SUMMARY.exec(String(entry["MESSAGE"]));
+    if (summary) {
+      runs.push({ durationMs: Number(summary[1]), pauseMs: Number(summary[2] ?? 0) });
+      current = undefined;
+    }
     if (entry["JOB_TYPE"] !== "start") continue;
     const result = entry["JOB_RESULT"];
     if (current && result === "done") {

@@ -90,6 +90,7 @@ const joinScripts = (...names: string[]): string => names.map((name) => scriptOf
 /** The script of btrfs units. The build writes it to templates/btrfs-copy.sh. */
 export const btrfsScript = (): string =>
   shellScript("features/datasets/scripts/btrfs-copy.sh", {
+    UNCHANGED: joinScripts("btrfs-unchanged"),
     SHARED_FUNCTIONS: joinScripts("btrfs-subvolumes", "btrfs-space"),
-    FUNCTIONS: joinScripts("layout", "pause", "btrfs-files"),
+    FUNCTIONS: joinScripts("layout", "pause", "btrfs-files", "btrfs-schedule"),
   });

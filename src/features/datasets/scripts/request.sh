@@ -62,9 +62,12 @@ start() {
 run() {
   [ "$(property "$1" ActiveState)" != activating ] || start "$@" || echo "the previous run failed"
   since=$(date +%s)
+  # Without this record, even an unchanged dataset gets a snapshot.
+  lock=$(setting "$1" BACKUP_LOCK)
+  [ -z "$lock" ] || rm -f "$lock.current"
   for _ in 1 2 3 4 5 6 7 8 9 10; do
     if start "$@"; then
-      [ "$(property "$1" Result)" = exec-condition ] || return 0
+      [ "$(property "$1" Result)" = exec-condition ] || [ "$(property "$1" ExecMainStatus)" = 75 ] || return 0
       case " $(property "$1" Environment) " in
         *" BACKUP_COPY= "*) echo "backup-no-machine: no standby machine is available" ;;
         *) echo "backup-skipped: the service is not running" ;;

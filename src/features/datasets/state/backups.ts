@@ -1,4 +1,4 @@
-import { type ApplyContext, decision, done, refused } from "../../../core/cluster/command.ts";
+import { type ApplyContext, decision, done, refused, request } from "../../../core/cluster/command.ts";
 import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { archivedBy } from "../options/data.ts";
@@ -8,6 +8,8 @@ declare module "../../../core/cluster/state.ts" {
   interface ClusterState {
     /** The record of the backups of each service. */
     readonly backups: Map<string, Backup>;
+    /** The default of DataInterval= for data that are replicated between pools; null if the cluster file never set it. */
+    poolIntervalMs: number | null;
   }
 }
 
@@ -51,10 +53,30 @@ export interface BackupSucceeded {
 
 export const backupCommands = {
   saved: decision(noteSaved, { format: ({ last }) => last !== undefined && 4 }),
+  "saved-batch": decision(noteBatch, { format: 13 }),
+  "set-pool-interval": request(setPoolInterval, { format: 13 }),
   "backup-failed": decision(noteBackupFailed, { format: 7 }),
   "backup-late": decision(noteLate),
   verified: decision(noteVerified, { format: 6 }),
 };
+
+function setPoolInterval({ state }: ApplyContext, { intervalMs }: { intervalMs: number }): Answer {
+  state.poolIntervalMs = intervalMs;
+  return done();
+}
+
+/** A run that replicated to the standby with this number. */
+export type RoutineRun = Omit<BackupSucceeded, "last"> & { readonly number: number };
+
+/** The service or its replica may have moved while a run waited for its batch. */
+function noteBatch(ctx: ApplyContext, { runs }: { runs: readonly RoutineRun[] }): Answer {
+  for (const run of runs) {
+    const { machine, copy } = ctx.state.newestData.get(run.unit) ?? {};
+    const isFailing = ctx.state.backups.get(run.unit)?.failingSince !== undefined;
+    if (machine === run.machine && copy?.number === run.number && !isFailing) noteSaved(ctx, run);
+  }
+  return done();
+}
 
 /** Runs may end every few seconds, so only the first success after a failure or an overdue backup records an event. */
 function noteSaved(ctx: ApplyContext, command: BackupSucceeded): Answer {

@@ -30,12 +30,13 @@ function extendService(record: UnitRecord, { id, phase }: Repair): UnitExtension
 
 /** A backup unit normally skips its run while the service is down. */
 function extendBackupUnit({ state, catalog }: View, name: string): UnitExtension {
-  const { of = "", isForStopped } = catalog.get(name)?.flotilla.backup ?? {};
+  const { of = "", isForStopped, isFrequent } = catalog.get(name)?.flotilla.backup ?? {};
   const repair = state.repairs.get(of);
   if (!repair || !isForStopped) return {};
   if (repair.phase === "saving") return { environment: ["BACKUP_STOPPED=yes"] };
   // The hooks of other kinds need the database's own server.
   if (!isDerived(name) || catalog.get(of)?.flotilla.data?.kind !== "files") return {};
+  if (isFrequent) return { environment: [`BACKUP_WHILE=${commandPrefix}${repair.id}`] };
   const condition = `[ "$$BACKUP_STOPPED" = yes ] || exec systemctl is-active --quiet ${commandPrefix}${repair.id}`;
   return { steps: ["ExecCondition=", `ExecCondition=/bin/sh -c '${condition}'`] };
 }

@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import { dataProblems } from "../../../../src/api/contract/health.ts";
 import { viewAgreedUnit } from "../../../../src/api/views/unit.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
+import { maxDataLossMs } from "../../../../src/features/datasets/decisions/data-loss.ts";
 import { backupRolesOf } from "../../../../src/features/datasets/decisions/spec.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
@@ -114,6 +115,41 @@ test("DataStandby=yes chooses btrfs only if every machine has it, and keeps its 
   await pass(5_000);
   assert.is(await methodOf("b", "found", "found"), "restic");
   assert.is(await codeOf(methodOf("c")), "machine-away");
+  leader.end();
+});
+
+test("pool_interval sets the timers of new definitions, whose runs share Raft entries", async () => {
+  const { submit, leader, machines, state, pass, home, clock, consensus } = await cluster();
+  for (const { link } of Object.values(machines))
+    link.lookAhead = async (_mounts, _units, questions) => ({
+      answers: new Map(questions.map((question) => [question, "found"])),
+    });
+  const scheduleOf = async (name, ...lines) => {
+    await submit(`${name}.service`, service(`Data=/var/lib/${name}`, "DataStandby=yes", ...lines));
+    const [, ms] = /OnUnitActiveSec=(\d+)/.exec(state.units.get(`flotilla-backup@${name}.timer`).text);
+    return [ms / 1000, maxDataLossMs(leader.view, `${name}.service`) / 1000];
+  };
+  assert.equal(await scheduleOf("old"), [60, 300]);
+  await leader.propose({ kind: "set-pool-interval", intervalMs: 10_000 });
+  assert.equal(await scheduleOf("old"), [60, 300]);
+  assert.equal(await scheduleOf("own", "DataInterval=1min"), [60, 300]);
+  const names = ["a", "b", "c", "d"];
+  for (const name of names) assert.equal(await scheduleOf(name), [10, 300]);
+  const runAll = async () => {
+    const startedAtMs = clock.wall();
+    for (const by of names.map((name) => `flotilla-backup@${name}.service`)) {
+      machines[home(by)].become(by, "activating");
+      machines[home(by)].become(by, "inactive", { isGood: true, startedAtMs });
+      await pass(1_000);
+    }
+    await pass(6_000);
+    for (const name of names) assert.is(state.backups.get(`${name}.service`).at, startedAtMs);
+  };
+  await pass(5_000);
+  await runAll();
+  const before = consensus.status().applied;
+  await runAll();
+  assert.is(consensus.status().applied - before, 2);
   leader.end();
 });
 

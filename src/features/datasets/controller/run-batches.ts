@@ -1,0 +1,40 @@
+import type { LeaderContext } from "../../../core/leader/context.ts";
+import { resultOf } from "../../../core/leader/propose.ts";
+import type { View } from "../../../core/schedule/view.ts";
+import { sleep } from "../../../util/clock.ts";
+import { maxDataLossMs } from "../decisions/data-loss.ts";
+import type { BackupSucceeded, RoutineRun } from "../state/backups.ts";
+
+/** The shortest time between two batches, in milliseconds. A replica can seem this much older than it is. */
+const BATCH_MS = 5_000;
+/** With a lower MaxDataLoss=, that error could hold up a failover. */
+const LOSS_LIMIT_MS_MIN = 120_000;
+
+/** The run, if its record can wait because it only advances a time. */
+export function asRoutineRun(view: View, { unit, by, machine, startedAt }: BackupSucceeded): RoutineRun | undefined {
+  const { backups, newestData, poolIntervalMs } = view.state;
+  const [last, copy] = [backups.get(unit), newestData.get(unit)?.copy];
+  const isFrequent = poolIntervalMs !== null && view.catalog.get(by)?.flotilla.backup?.isFrequent;
+  const isSteady = last?.machine === machine && last.at !== null && !last.isLate && last.failingSince === undefined;
+  return copy && isFrequent && isSteady && maxDataLossMs(view, unit) >= LOSS_LIMIT_MS_MIN
+    ? { unit, by, machine, startedAt, number: copy.number }
+    : undefined;
+}
+
+/** Records runs together, so that the number of Raft entries does not grow with the number of datasets. */
+export function createRunBatches({ clock, propose }: LeaderContext): (run: RoutineRun) => Promise<void> {
+  const waiting: RoutineRun[] = [];
+  let batch: Promise<void> | undefined;
+  let dueMs = 0;
+  const commit = async (): Promise<void> => {
+    await sleep(clock, Math.max(0, dueMs - clock.now()));
+    batch = undefined;
+    dueMs = clock.now() + BATCH_MS;
+    resultOf(await propose({ kind: "saved-batch", runs: waiting.splice(0) }));
+  };
+  return (run) => {
+    waiting.push(run);
+    batch ??= commit();
+    return batch;
+  };
+}

@@ -1,0 +1,48 @@
+# shellcheck shell=bash disable=SC2154,SC2034 # the variables are shared with btrfs-copy.sh and btrfs-unchanged.sh
+# The functions of btrfs-copy.sh that decide whether and when a run takes a snapshot.
+
+# Other units make these checks in steps of their own, which would double the cost of a run without changes.
+check_preconditions() {
+  [ "${BACKUP_STOPPED:-}" = yes ] || systemctl is-active --quiet -- "$BACKUP_WHILE" || exit 75
+  local stay=0 line
+  [ ! -e "$directory.flotilla-stay" ] || while read -r line; do
+    [[ ! $line =~ ^[0-9]+$ ]] || ((line <= stay)) || stay=$line
+  done <"$directory.flotilla-stay"
+  ((stay >= ${BACKUP_NEWEST:-0})) || fail backup-stale "$directory is out of date: see flotillactl data list"
+}
+
+confirm_current() { # Fails unless the standby still has the snapshot of an unchanged dataset.
+  keep_connection
+  at_keeper hold "$current" && record_current
+}
+
+note_snapshot() { # NAME. A change in a nested subvolume does not raise the generation of its parent.
+  current=
+  [[ -n ${BACKUP_FREQUENT:-} && ! -e $copies/.$1/1 ]] || return 0
+  [[ $(btrfs subvolume show "$copies/.$1/data") =~ Gen\ at\ creation:[[:space:]]*([0-9]+) ]] || return 0
+  current=$1 generation=${BASH_REMATCH[1]}
+  read_fingerprint
+}
+
+# A login costs more than a small snapshot, and writes several lines to the journal of the standby.
+keep_connection() {
+  [[ -n ${BACKUP_FREQUENT:-} && -n ${BACKUP_HOST:-} && ${BACKUP_STOPPED:-} != yes && ! -S /run/$connection/ssh ]] || return 0
+  # shellcheck disable=SC2086 # BACKUP_HOST has several words
+  systemd-run --quiet --collect --unit="$connection" --description="Connection to the standby of $directory" --service-type=forking \
+    -p "RuntimeDirectory=$connection" -p RuntimeDirectoryMode=0700 -p "PartOf=flotilla-backup@${BACKUP_TAG:-}.service" \
+    -p LogLevelMax=notice -p SuccessExitStatus=255 \
+    ssh "${ssh_options[@]}" -fNM -o ControlPersist=150 -S "/run/$connection/ssh" $BACKUP_HOST ||
+    echo "cannot keep a connection to the standby: this run logs in by itself" >&2
+}
+
+# The first run of a placement may send all data, and would slow down the containers that are starting. Those that have started
+# may be writing already, so the wait is short.
+await_start() { # STAY
+  local units taken deadline=$((SECONDS + 30))
+  printf -v taken %012d "$1"
+  [[ -n ${BACKUP_TAG:-} && ${BACKUP_STOPPED:-} != yes ]] && is_in_pool || return 0
+  for _ in "$copies"/[0-9]*_"$taken"_*; do return 0; done
+  units=$(systemctl show -P RequiredBy -P BoundBy -- "$BACKUP_TAG.service")
+  # shellcheck disable=SC2086 # a list of names
+  while [[ -n $units && $(systemctl list-jobs --no-legend -- $units) = *" start "* ]] && ((SECONDS < deadline)); do sleep 1; done
+}

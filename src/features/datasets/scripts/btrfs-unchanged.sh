@@ -1,0 +1,36 @@
+# shellcheck shell=bash disable=SC2154 # btrfs-copy.sh sets directory
+# Recognizes a dataset that has not changed since its last snapshot. btrfs-copy.sh begins with these functions, so that such a run
+# ends before bash has read the rest.
+#
+# $BACKUP_LOCK.current has the name and the generation of that snapshot, the uptime until which the standby is not asked for it
+# again, and a fingerprint of the settings.
+
+connection=flotilla-replication-${BACKUP_COPY:-}-${BACKUP_NEWEST:-} # the unit that keeps a login to the standby open
+
+read_fingerprint() { # A restore replaces the subvolume, and pins reach the standby only with a snapshot.
+  fingerprint="$(stat -c %d:%w "$directory") $connection ${BACKUP_MOUNTS:-}:${BACKUP_PINNED:-}"
+}
+
+read_uptime() { IFS=. read -r uptime _ </proc/uptime; }
+
+# The generation of a subvolume is the last transaction that changed its data or metadata. find-new first writes the cached and
+# mapped pages, and commits.
+is_unchanged() {
+  local recorded marker path paths
+  [[ -n ${BACKUP_FREQUENT:-} && ${BACKUP_STOPPED:-} != yes && -s $BACKUP_LOCK.current ]] || return
+  read -r current generation trusted_until recorded <"$BACKUP_LOCK.current" || return
+  # The service may be writing to another file system, which a full run reports.
+  IFS=: read -ra paths <<<"${BACKUP_MOUNTS:-}"
+  for path in "${paths[@]}"; do [ "$path" -ef "$directory$path" ] || return; done
+  [[ $(</proc/self/mountinfo) != *" $directory/"* ]] || return
+  marker=$(btrfs subvolume find-new "$directory" 9223372036854775807) || return
+  [ "${marker##* }" -le "$generation" ] && read_fingerprint && [ "$fingerprint" = "$recorded" ]
+}
+
+# A reboot of the standby ends the login.
+is_standby_trusted() { read_uptime && ((uptime < trusted_until)) && [ -S "/run/$connection/ssh" ]; }
+
+record_current() {
+  read_uptime
+  echo "$current $generation $((uptime + 55)) $fingerprint" >"$BACKUP_LOCK.current"
+}
