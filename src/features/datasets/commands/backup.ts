@@ -88,7 +88,7 @@ function addOperation(
     });
 }
 
-function printSnapshots({ snapshots, backup }: BackupAnswer): void {
+function printSnapshots({ snapshots, backup, output }: BackupAnswer): void {
   const rows = snapshots.map(({ id, time, host, bytes }) => [
     id,
     time,
@@ -96,6 +96,7 @@ function printSnapshots({ snapshots, backup }: BackupAnswer): void {
     bytes === null ? "-" : formatSize(bytes),
   ]);
   printLines(formatTable([["SNAPSHOT", "TIME", "HOST", "SIZE"], ...rows]));
+  for (const problem of output.split("\n").filter(Boolean)) tell(`Warning: ${problem}`);
   const foreign = snapshots.filter(({ isForeign }) => isForeign).map(({ id }) => id);
   if (foreign.length > 0)
     tell(

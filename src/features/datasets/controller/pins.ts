@@ -1,4 +1,6 @@
+import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
+import type { View } from "../../../core/schedule/view.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { chooseSnapshot } from "../decisions/restore.ts";
 import { backupRolesOf, backupUnitsInGroup, snapshotSpecOf } from "../decisions/spec.ts";
@@ -80,7 +82,12 @@ export function locateSnapshot(
     throw new FlotillaError("backup-unreachable", `snapshot ${id} of ${unit} is on no reachable machine`, {
       hint: `bring back ${machines.map((one) => state.machines.get(one)?.address ?? one).join(" or ")}, or choose another snapshot from flotillactl backup list ${unit}`,
     });
+  return routeTo(view, by, holder);
+}
+
+/** How the backup unit `by` reads the snapshots on a machine. Undefined for its standby. */
+export function routeTo(view: View, by: string, holder: MachineRecord): FormerStandby | undefined {
   if (holder.id === view.homeOf(by)) return { host: "", hostKey: "" };
-  if (holder.id === state.newestData.get(unit)?.copy?.machine) return undefined;
+  if (holder.id === view.state.newestData.get(backupRolesOf(view, by).unit)?.copy?.machine) return undefined;
   return { host: `-p ${holder.port} ${holder.user}@${holder.address}`, hostKey: holder.hostKey };
 }

@@ -11,11 +11,16 @@ import type { RequestContext } from "../../../core/leader/requests/requests.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { awaitFirstStandby, recordVerification } from "../controller/hooks.ts";
-import { locateSnapshot } from "../controller/pins.ts";
+import { listHistory, openSnapshot } from "../controller/snapshot-history.ts";
 import { checkRestoreInto, chooseSnapshot, mountsNeededBy, restoreTargetOf } from "../decisions/restore.ts";
 import { type BackupRoles, backupRolesOf, recordOf, snapshotSpecOf, verifierOf } from "../decisions/spec.ts";
 import { archivedBy, derivedNames } from "../options/data.ts";
-import { type BackupOperation, type IntoTarget, snapshotsIn } from "../scripts/backup-commands.ts";
+import {
+  type BackupOperation,
+  type FormerStandby,
+  type IntoTarget,
+  snapshotsIn,
+} from "../scripts/backup-commands.ts";
 import { backupView } from "./backup-view.ts";
 
 /** Longest time for one action, in seconds. */
@@ -51,7 +56,7 @@ const backupAnswer = z.strictObject({
   by: unitName.describe("the backup unit"),
   machine: machineRef.describe("the machine on which the action ran"),
   launched: z.array(unitName).describe("launched units that are down during a restore"),
-  output: z.string().describe("output of the action"),
+  output: z.string().describe("output of the action; for list, why snapshots may be missing"),
   checked: z
     .array(z.string())
     .optional()
@@ -125,9 +130,8 @@ export const backupRoutes = [
         output: "",
         snapshots: [],
       };
-      const from = body.do === "verify" ? undefined : locateSnapshot(leading.leader, by, body.snapshot);
-      const find = async () =>
-        chooseSnapshot(snapshotsIn(await perform({ do: "list", from })), body.snapshot ?? "latest");
+      const list = (from?: FormerStandby) => perform({ do: "list", from });
+      const open = () => openSnapshot(leading.leader, backupRoles, list, body);
       switch (body.do) {
         case "run": {
           expectRunning(leading, backupRoles, home.id);
@@ -138,27 +142,38 @@ export const backupRoutes = [
             await leading.machineRequests.backup(home, derivedNames(unit).backup, { do: "run" }, body.limitS);
           return { ...known, output };
         }
-        case "list":
+        case "list": {
+          const { snapshots, problems } = await listHistory(leading.leader, backupRoles, list, body.snapshot);
           return {
             ...known,
             ...viewBackup(leading.leader.view, recordOf(backupRoles)),
-            snapshots: snapshotsIn(await perform({ do: "list", from })),
+            snapshots,
+            output: problems.join("\n"),
           };
+        }
         case "init":
           return { ...known, output: await perform({ do: "init" }) };
         case "verify": {
-          const { id } = await find();
-          const verified = perform({ do: "verify", snapshot: id, restore: verifierOf(backupRoles) });
           const isLatest = (body.snapshot ?? "latest") === "latest";
+          // The recorded result is about the snapshot that a failover would restore.
+          const { found, from } = isLatest
+            ? { found: chooseSnapshot(snapshotsIn(await list()), "latest"), from: undefined }
+            : await open();
+          const verified = perform({
+            do: "verify",
+            snapshot: found.id,
+            from,
+            restore: verifierOf(backupRoles),
+          });
           const about = { unit: recordOf(backupRoles), by, machine: home.id };
           const output = await (isLatest
-            ? recordVerification(leading.leader, about, id, verified)
+            ? recordVerification(leading.leader, about, found.id, verified)
             : verified);
           return { ...known, output, checked: checksIn(output) };
         }
         case "ask": {
           const restore = isReplicated(leading, unit) ? undefined : restorerOf(backupRoles);
-          const found = await find();
+          const { found, from } = await open();
           const wanted = { snapshot: found.id, time: body.time };
           if (restore === undefined) {
             await perform({ do: "stage", ...wanted });
@@ -212,15 +227,16 @@ export const backupRoutes = [
         const form = checkRestoreInto(leader.view, source, roles);
         if (time !== undefined) expectPointInTime(leading, source, "ask");
         if (body.do === "check") return answer;
-        const from = homeOf(leading, source);
-        const listed = await machineRequests.backup(from, source.by, { do: "list" }, limitS);
-        const { id } = chooseSnapshot(snapshotsIn(listed), body.snapshot);
+        const sender = homeOf(leading, source);
+        const list = (from?: FormerStandby) =>
+          machineRequests.backup(sender, source.by, { do: "list", from }, limitS);
+        const { found, from } = await openSnapshot(leader, source, list, body);
         const transfer = {
           source: { service: source.unit, by: source.by, settings: verifierOf(source) },
           target: { ...target, by },
-          ...{ ...form, snapshot: id, time, limitS },
+          ...{ ...form, snapshot: found.id, time, limitS, ...(from && { from }) },
         };
-        await machineRequests.transfer(from, home, transfer, signal);
+        await machineRequests.transfer(sender, home, transfer, signal);
         return answer;
       }
       const origin = (await machineRequests.backup(home, by, { do: body.do, ...target }, limitS)).trim();

@@ -14,6 +14,7 @@ export type BackupOperation =
    */
   | {
       readonly do: "verify";
+      readonly from?: FormerStandby | undefined;
       readonly snapshot: string;
       readonly attempt?: string;
       readonly restore?: string | undefined;
@@ -56,6 +57,7 @@ export interface Transfer {
   readonly target: IntoTarget & { readonly by: string };
   readonly snapshot: string;
   readonly time: string | undefined;
+  readonly from?: FormerStandby | undefined;
   readonly kind: string;
   readonly needsHook: boolean;
   readonly limitS: number;
@@ -84,6 +86,9 @@ const callWithInput = (...args: string[]): string[] => [
   ...args,
 ];
 
+const fromMachine = (from?: FormerStandby): string[] =>
+  from ? ["from_machine", from.host, from.hostKey] : [];
+
 /** The command line of an operation of the backup unit `unit`. Its processes are stopped after `limitS`. */
 export function backupCommand(unit: string, operation: BackupOperation, limitS: number): readonly string[] {
   const inUnit = (options: string, restore: string, ...args: string[]) =>
@@ -92,12 +97,13 @@ export function backupCommand(unit: string, operation: BackupOperation, limitS: 
     case "init":
       return inUnit("", "", "init");
     case "list":
-      return inUnit("", "", "list", ...(operation.from ? [operation.from.host, operation.from.hostKey] : []));
+      return inUnit("", "", ...fromMachine(operation.from), "list");
     case "verify": {
       const { snapshot, attempt = "", restore = "" } = operation;
       return inUnit(
         attempt === "" ? inScratch : `${inScratch} ${atLowCost}`,
         restore,
+        ...fromMachine(operation.from),
         "verify",
         attempt,
         snapshot,
@@ -158,7 +164,12 @@ export function transferCommands(transfer: Transfer): Record<"send" | "receive",
       settings,
     ];
     return {
-      command: callWithInput(...inUnit, step, ...args),
+      command: callWithInput(
+        ...inUnit,
+        ...(step === "send" ? fromMachine(transfer.from) : []),
+        step,
+        ...args,
+      ),
       cancel: call("cancel", name),
     };
   };

@@ -5,11 +5,13 @@
 #   measure.sh room DIRECTORY                    prints the bytes that a full copy may take, or nothing if that is unknown
 #   measure.sh size DIRECTORY ROOM [OPTION...]   prints the bytes of the directory, or nothing if it fits or du is too slow
 #   measure.sh unarchived DIRECTORY              prints a WAL file that PostgreSQL fails to archive, or nothing
+#   measure.sh snapshots COPIES                  prints the names of the complete btrfs snapshots, oldest first
 set -euo pipefail
 shopt -s nullglob
 
 case $1 in
   runs) journalctl --quiet --boot --unit="$2" --lines=300 --output=json --output-fields=MESSAGE,JOB_TYPE,JOB_RESULT ;;
+  snapshots) for path in "$2"/[0-9]*/data; do path=${path%/data} && echo "${path##*/}"; done ;;
   room)
     # A btrfs replica shares its blocks with the restored directory.
     for _ in "$2".copies/*; do exit; done

@@ -22,9 +22,14 @@ init() {
   method init
 }
 
-# list [HOST HOST_KEY]
+# from_machine HOST HOST_KEY COMMAND... reads the snapshots of that machine instead of the standby's.
+from_machine() {
+  use_standby "$1" "$2"
+  shift 2
+  "$@"
+}
+
 list() {
-  [ $# = 0 ] || use_standby "$@"
   method open
   method list
 }
