@@ -26,6 +26,7 @@ import { pressure, pressures } from "./pressure.ts";
 import { raft } from "./raft.ts";
 import { ready } from "./ready.ts";
 import { record } from "./record.ts";
+import { replication } from "./replication.ts";
 import { scale } from "./scale.ts";
 import { openSite } from "./site.ts";
 import { start } from "./start.ts";
@@ -43,7 +44,7 @@ const benches: Readonly<Record<string, Bench>> = {
   raft,
   machine,
   copies,
-  dataset: inTurn(dataset(1, 10), syncVolume),
+  dataset: inTurn(inTurn(dataset(1, 10), replication), syncVolume),
   pause,
   compose,
   postgresql,
@@ -75,6 +76,7 @@ const parts: Readonly<Record<string, Bench>> = {
   ...copiesParts,
   ...drbdMemory,
   "dataset-1": dataset(1),
+  "dataset-replication": replication,
   "dataset-sync": syncVolume,
   "postgresql-alone": postgresqlAlone,
 };

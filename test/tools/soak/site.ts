@@ -173,6 +173,7 @@ const clusterFile = (
   ttlS: number | undefined,
 ) => [
   'name = "soak"',
+  'pool_interval = "10s"',
   ...(hasPool ? [hasNeighbours ? SMALL_POOL_SETTING : POOL_SETTING] : []),
   `ssh.identity = "${keyFile}"`,
   ...(ttlS === undefined ? [] : [`lease.ttl_ms = ${ttlS * 1000}`]),

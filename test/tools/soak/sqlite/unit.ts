@@ -33,7 +33,7 @@ export function writeSqliteUnit(site: Site, file: string, version: number) {
     ...sqliteUnit(site, "db", version, SQLITE_PORT),
     hasStore(setup) ? `DataBackup=${STORE}` : `DataStandby=${standby}`,
     ...(setup.hasArchive ? [`DataBackup=${STORE}`, "DataBackupInterval=1min"] : []),
-    `DataInterval=${COPY_INTERVAL_S}s`,
+    ...(setup.hasPool && !hasStore(setup) ? [] : [`DataInterval=${COPY_INTERVAL_S}s`]),
     `MaxDataLoss=${MAX_LOSS_S}s`,
     `Address=${floatingAddress(rig)}/24`,
   );

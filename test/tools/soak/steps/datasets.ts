@@ -2,7 +2,7 @@
 import { askStaging } from "../clients.ts";
 import { STAGING_PORT } from "../engines.ts";
 import { awaitBackup, claim, Stuck } from "../judge.ts";
-import { DB, dataDirectory, failoverSource, POOL_SETTING, type Setup } from "../setup.ts";
+import { DB, dataDirectory, failoverSource, hasStore, POOL_SETTING, type Setup } from "../setup.ts";
 import type { Site } from "../site.ts";
 import { sqliteUnit } from "../sqlite/unit.ts";
 import { repair } from "./faults.ts";
@@ -41,6 +41,22 @@ export const datasets: readonly Step[] = [
       await addPool(site);
       await insist(site, "data", "import", DB, "--yes");
       return claimPooled(site);
+    },
+  },
+  {
+    name: "history",
+    weight: 2,
+    fits: (setup) => setup.engine === "sqlite" && setup.hasPool === true && !hasStore(setup),
+    run: async ({ site }) => {
+      const source = failoverSource(site.setup);
+      await repair(site);
+      await awaitBackup(site);
+      const { stdout } = await site.operator.ask("backup", "list", ...source, "--json");
+      const { id } = JSON.parse(stdout).snapshots.at(-1);
+      // The standby becomes the service's machine, and its successor may lack the snapshot.
+      await insist(site, "move", DB);
+      await awaitBackup(site);
+      await insist(site, "backup", "verify", ...source, "--snapshot", id);
     },
   },
   {
