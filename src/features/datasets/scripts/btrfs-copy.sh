@@ -167,10 +167,12 @@ skip_login_output() {
   cat
 }
 
-ssh_options=(
-  -F none -i "${BACKUP_KEY:-}" -o BatchMode=yes -o ConnectTimeout=5 -o ServerAliveInterval=5 -o ServerAliveCountMax=2
-  -o HostKeyAlias=copy -o UserKnownHostsFile=none -o "KnownHostsCommand=/bin/echo copy ${BACKUP_HOST_KEY:-}"
-)
+set_ssh_options() {
+  options=(
+    -F none -i "$BACKUP_KEY" -o BatchMode=yes -o ConnectTimeout=5 -o ServerAliveInterval=5 -o ServerAliveCountMax=2
+    -o HostKeyAlias=copy -o UserKnownHostsFile=none -o "KnownHostsCommand=/bin/echo copy $BACKUP_HOST_KEY"
+  )
+}
 
 at_keeper() { # FUNCTION ARGUMENT... Runs the function as root on the standby.
   [ -n "$BACKUP_COPY" ] || fail backup-no-machine "no standby machine is available"
@@ -178,7 +180,8 @@ at_keeper() { # FUNCTION ARGUMENT... Runs the function as root on the standby.
     "$@"
     return
   fi
-  local sudo="sudo -n" options=("${ssh_options[@]}")
+  local sudo="sudo -n" options
+  set_ssh_options
   # The service is down, and this key exchange takes 0.2 s longer than the others. The leader's connections do not use it either.
   [ "${BACKUP_STOPPED:-}" != yes ] || options+=(-o 'KexAlgorithms=-sntrup*')
   # One login serves a whole run.

@@ -27,11 +27,13 @@ note_snapshot() { # NAME. A change in a nested subvolume does not raise the gene
 # A login costs more than a small snapshot, and writes several lines to the journal of the standby.
 keep_connection() {
   [[ -n ${BACKUP_FREQUENT:-} && -n ${BACKUP_HOST:-} && ${BACKUP_STOPPED:-} != yes && ! -S /run/$connection/ssh ]] || return 0
+  local options
+  set_ssh_options
   # shellcheck disable=SC2086 # BACKUP_HOST has several words
   systemd-run --quiet --collect --unit="$connection" --description="Connection to the standby of $directory" --service-type=forking \
     -p "RuntimeDirectory=$connection" -p RuntimeDirectoryMode=0700 -p "PartOf=flotilla-backup@${BACKUP_TAG:-}.service" \
     -p LogLevelMax=notice -p SuccessExitStatus=255 \
-    ssh "${ssh_options[@]}" -fNM -o ControlPersist=150 -S "/run/$connection/ssh" $BACKUP_HOST ||
+    ssh "${options[@]}" -fNM -o ControlPersist=150 -S "/run/$connection/ssh" $BACKUP_HOST ||
     echo "cannot keep a connection to the standby: this run logs in by itself" >&2
 }
 
