@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { SYNC_LIMIT_MS, type SyncCluster } from "../../e2e/fixtures/sync-cluster.ts";
-import { untilWriting, WRITER } from "../../e2e/fixtures/sync-writer.ts";
+import { currentCopies, SYNC_LIMIT_MS, type SyncCluster } from "../../e2e/fixtures/sync-cluster.ts";
+import { longestPauseMs, untilWriting, WRITER, WRITER_DATA } from "../../e2e/fixtures/sync-writer.ts";
 import type { Choice } from "../chaos/fault.ts";
 import { vanishTogether } from "../rig/machine.ts";
 import type { Machine } from "../rig/rig.ts";
@@ -59,6 +59,46 @@ async function fillDisk(scene: Scene, role: Role): Promise<void> {
   scene.afterwards(() => scene[role].exec("sh", "-ec", "rm -f /filler /filler2; sync -f /"));
 }
 
+/** The round has to keep both copies. The secondary goes first, so that its pause can be told from that of the move. */
+async function rebootInTurn({ site, primary, secondary, say }: Scene): Promise<void> {
+  const listCopies = async (): Promise<string[]> =>
+    (
+      await Promise.all([primary, secondary].map((machine) => machine.exec("ls", "/var/lib/flotilla-copies")))
+    ).flatMap((text) => text.trim().split("\n"));
+  const [before, bootId, beganMs] = [await listCopies(), secondary.bootId(), Date.now()];
+  const reportPause = async (): Promise<void> => {
+    await until(
+      "the secondary has rebooted",
+      () => ![bootId, undefined].includes(secondary.bootId()),
+      SYNC_LIMIT_MS,
+    );
+    await untilWriting(site);
+    say(`the reboot of the secondary paused writes for ${longestPauseMs(site, beganMs)} ms`);
+  };
+  await Promise.all([
+    site.cluster.expect("machine", "reboot", "--rolling", secondary.name, primary.name),
+    reportPause(),
+  ]);
+  const copies = await currentCopies(site);
+  const isKept = [primary, secondary].every((machine) => copies.includes(machine));
+  if (!isKept || (await listCopies()).some((copy) => !before.includes(copy)))
+    throw new Error("the reboots did not keep both copies");
+}
+
+/** No disk has failed, so the survivor has every write, although it needs consent. */
+async function loseAllAndOneForGood(scene: Scene): Promise<void> {
+  const { cluster } = scene.site;
+  const role = anyCopy(scene);
+  scene.say(`all machines lose their power, and the ${role} stays off`);
+  await vanishTogether(cluster.rig.machines);
+  await Promise.all(cluster.rig.machines.map((machine) => machine !== scene[role] && machine.boot()));
+  const isWaiting = async (): Promise<boolean> =>
+    /is unlikely/.test((await cluster.unit(WRITER).catch(() => undefined))?.syncVolume?.problem ?? "");
+  await until("the service waits for consent", isWaiting, SYNC_LIMIT_MS);
+  await cluster.expect("data", "accept-loss", WRITER, "--yes", "--no-block");
+  await untilWriting(scene.site);
+}
+
 /** A fault that leaves a good copy waits for new writes. The walk then brings all machines back. */
 export const faults: Readonly<Record<string, (scene: Scene) => Promise<unknown>>> = {
   "primary-power": (scene) => loseOne(scene, "primary", true),
@@ -71,6 +111,17 @@ export const faults: Readonly<Record<string, (scene: Scene) => Promise<unknown>>
     scene[first].switchOn();
     await pause(scene, 15_000);
   },
+  "all-power": ({ site }) => vanishTogether(site.cluster.rig.machines),
+  "all-power-one-dead": loseAllAndOneForGood,
+  "rolling-reboot": rebootInTurn,
+  // More than the volume has room for at first.
+  "bulk-load": ({ primary }) =>
+    primary.exec(
+      "sh",
+      "-ec",
+      'dd if=/dev/zero of="$0" bs=1M count=480 conv=fsync; rm "$0"',
+      `${WRITER_DATA}/bulk`,
+    ),
   "stale-copy": async (scene) => {
     await lose(scene, "secondary", false);
     await untilWriting(scene.site);

@@ -17,15 +17,17 @@ import { createChoice } from "../chaos/fault.ts";
 import { parseCommandLine } from "../command-line.ts";
 import { requireMachines } from "../rig/available.ts";
 import { areAllReady } from "../rig/cluster.ts";
+import type { Machine } from "../rig/rig.ts";
 import { createRandom } from "../sim/clock.ts";
 import { until } from "../story/telling.ts";
 import { faults } from "./faults.ts";
 
-const USAGE = `usage: just sync-faults [--seed N] [--from N] [--to N] [FAULT...]
+const USAGE = `usage: just sync-faults [--seed N] [--from N] [--to N] [--minutes N] [FAULT...]
 Injects random faults into a synchronous volume. After each, it must regain two copies by itself, with every acknowledged write.
 Needs root.
   --seed N          default: random
   --from N, --to N  the first and last step (default: 1 and 50)
+  --minutes N       begin no further step after this time
 faults: ${Object.keys(faults).join(" ")}`;
 
 const say = (line: string): void => console.log(`${new Date().toISOString().slice(11, 19)} ${line}`);
@@ -48,9 +50,9 @@ function planSteps(seed: number, kinds: readonly string[], length: number): Step
   });
 }
 
-async function play(site: SyncCluster, { number, fault, seed }: Step): Promise<void> {
+/** Takes the machines that have the copies, and returns those that have them afterwards. */
+async function play(site: SyncCluster, copies: Machine[], { number, fault, seed }: Step): Promise<Machine[]> {
   const { cluster, workers } = site;
-  const copies = await untilMirrored(site);
   const primary = await untilWriting(site);
   const repairs: (() => Promise<unknown>)[] = [];
   const beganMs = Date.now();
@@ -70,26 +72,34 @@ async function play(site: SyncCluster, { number, fault, seed }: Step): Promise<v
   await Promise.all(cluster.rig.machines.map((machine) => machine.boot()));
   for (const repair of repairs) await repair();
   await until("every machine is ready", () => areAllReady(cluster), SYNC_LIMIT_MS);
-  await untilMirrored(site);
+  const regained = await untilMirrored(site);
   const { acknowledged, lost, twoWriters } = await audit(site);
   if (lost[0])
     throw new Error(`${lost.length} writes are lost, from ${lost[0].record} of ${lost[0].machine.name}`);
   if (twoWriters[0]) throw new Error(twoWriters[0]);
   say(`  all ${acknowledged} writes are there; longest pause ${longestPauseMs(site, beganMs)} ms`);
+  return regained;
 }
 
 const { values, positionals } = parseCommandLine(USAGE, {
   allowPositionals: true,
-  options: { seed: { type: "string" }, from: { type: "string" }, to: { type: "string" } },
+  options: {
+    seed: { type: "string" },
+    from: { type: "string" },
+    to: { type: "string" },
+    minutes: { type: "string" },
+  },
 });
 const [seed, from, to] = [
   Number(values.seed ?? randomInt(2 ** 31)),
   Number(values.from ?? 1),
   Number(values.to ?? 50),
 ];
+const limitS = Number(values.minutes ?? Number.POSITIVE_INFINITY) * 60;
 const kinds = positionals.length > 0 ? positionals : Object.keys(faults);
 if (
   ![seed, from, to].every(Number.isInteger) ||
+  !(limitS > 0) ||
   from < 1 ||
   from > to ||
   !kinds.every((kind) => Object.hasOwn(faults, kind))
@@ -103,8 +113,14 @@ const name = process.env["FLOTILLA_RIG"] ?? "sync-faults";
 const site = await openSyncCluster({ name, members: 3, ttlMs: 8_000, say });
 try {
   await site.cluster.expect("start", writerUnit(site));
-  for (const step of planSteps(seed, kinds, to).slice(from - 1)) await play(site, step);
-  console.log(`sync-faults: ok seed=${seed} faults=${to - from + 1} writes=${acknowledgements(site).length}`);
+  let copies = await untilMirrored(site);
+  let played = 0;
+  for (const step of planSteps(seed, kinds, to).slice(from - 1)) {
+    copies = await play(site, copies, step);
+    played++;
+    if (process.uptime() > limitS) break;
+  }
+  console.log(`sync-faults: ok seed=${seed} faults=${played} writes=${acknowledgements(site).length}`);
   process.exit(0);
 } catch (error) {
   console.log(`${await describeSyncCluster(site)}\nsync-faults: failed with seed ${seed}: ${error}`);
