@@ -40,9 +40,11 @@ const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 
 const MEMBERS_MAX = 3;
 
-/** The machines that are members, too. Those with a kernel of their own are too slow for that. */
-export const membersOf = ({ machines }: Rig): Machine[] =>
-  machines.filter(({ kernel }) => kernel === "host").slice(0, MEMBERS_MAX);
+/** The machines that are members, too. Those with a kernel of their own are slow, and serve only if there are no others. */
+export function membersOf({ machines }: Rig): Machine[] {
+  const fast = machines.filter(({ kernel }) => kernel === "host");
+  return (fast.length > 0 ? fast : machines).slice(0, MEMBERS_MAX);
+}
 
 /** Writes a cluster.toml for the rig, and with `metadata`, with `more` in it, and bootstraps it with flotillactl. */
 export async function bootstrapCluster(

@@ -205,7 +205,7 @@ function assemble(plan: Plan): Rig {
     const common = { directory: machineDirectory, fullName: `fl${number}${slot}`, name };
     const guest = { ...common, address, keyFile, knownHostsFile };
     const chassis = {
-      own: () => umlChassis({ ...guest, uml: options.uml }),
+      own: () => umlChassis({ ...guest, uml: options.uml, hasNode: options.hasNode }),
       debian: () => qemuChassis({ ...guest, ...options.qemu?.[index] }),
       host: () =>
         nspawnChassis({
@@ -308,6 +308,7 @@ export async function openRig(options: RigOptions): Promise<Rig> {
         (machine.kernel === "own" ? makeUmlDisk : makeQemuDisk)({
           ...machine,
           uml: options.uml,
+          hasNode: options.hasNode,
           baseImage: imageOf(kept, rig.machines.indexOf(machine)),
         }),
       ),

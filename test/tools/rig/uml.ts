@@ -1,5 +1,6 @@
 import { execFile, spawn } from "node:child_process";
 import {
+  cpSync,
   existsSync,
   mkdirSync,
   readFileSync,
@@ -27,6 +28,8 @@ export const umlPackages = ["kmod"] as const;
 export interface UmlOptions {
   /** The default is the host's package. The kernel of Debian's testing release starts processes about twice as fast as 6.1. */
   readonly uml?: "testing" | undefined;
+  /** The guests get the host's Node, and the memory for a member. */
+  readonly hasNode?: boolean | undefined;
 }
 
 /** Unpacks the kernel that `uml` names. */
@@ -35,7 +38,6 @@ export async function prepareUml(say: (line: string) => void, { uml }: UmlOption
   if (uml) await buildTestingUml();
 }
 
-const MEMORY = "512M";
 /** XFS needs 300 MB. */
 const DATA_DISK_BYTES = 320 * 2 ** 20;
 const EXEC_LIMIT_MS = 60_000;
@@ -68,6 +70,11 @@ const MASKED = [
   ...["configfs", "dm_mod", "drm", "efi_pstore", "fuse"].map((module) => `modprobe@${module}.service`),
   ...["systemd-network-generator.service", "systemd-journal-flush.service", "dev-mqueue.mount"],
 ];
+/** Each generator is a process at every reload. */
+const MASKED_GENERATORS = [
+  ...["cryptsetup", "debug", "getty", "gpt-auto", "hibernate-resume", "integritysetup", "rc-local"],
+  ...["run", "ssh", "system-update", "tpm2", "veritysetup"],
+];
 
 // The rest of its disk is that of any machine. In a mount namespace of its own, so that nothing is left mounted.
 const MAKE_DISK = `
@@ -92,15 +99,19 @@ export async function makeUmlDisk(
   for (const part of [
     "systemd/journald.conf.d",
     "systemd/system/multi-user.target.wants",
+    "systemd/system-generators",
     "ssh/sshd_config.d",
   ])
     mkdirSync(`${directory}/upper/etc/${part}`, { recursive: true });
   mkdirSync(`${directory}/seen`, { recursive: true });
+  if (o.hasNode) cpSync(process.execPath, `${directory}/upper/usr/local/bin/node`);
   writeFileSync(`${system}/journald.conf.d/rig.conf`, JOURNAL);
   writeFileSync(`${system}/system/rig.service`, rigService(address));
   writeFileSync(`${directory}/upper/etc/ssh/sshd_config.d/uml.conf`, SSHD);
   symlinkSync("../rig.service", `${system}/system/multi-user.target.wants/rig.service`);
   for (const unit of MASKED) symlinkSync("/dev/null", `${system}/system/${unit}`);
+  for (const name of MASKED_GENERATORS)
+    symlinkSync("/dev/null", `${system}/system-generators/systemd-${name}-generator`);
   for (const [disk, bytes] of [
     ["disk.new", statSync(rootImageOf(directory)).size],
     ["data", DATA_DISK_BYTES],
@@ -155,7 +166,7 @@ export function umlChassis(
         ...(o.uml ? [`${testingUmlRoot}/usr/bin/linux.uml`, "seccomp=on"] : ["linux.uml"]),
         `umid=${fullName}`,
         `uml_dir=${directory}/`,
-        `mem=${MEMORY}`,
+        `mem=${o.hasNode ? "1G" : "512M"}`,
         `hostfs=${directory}/seen`,
       ],
       ...[`ubda=${directory}/disk`, `ubdb=${directory}/data`, "root=/dev/ubda", "rw", card, "net.ifnames=0"],
