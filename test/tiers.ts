@@ -37,7 +37,7 @@ export const ciRigFiles = inFolder(
   cluster/bootstrap backups/declared-backup cluster/upgrade-released storage/volumes units/health
   cluster/restore cluster/reboots failover/address cluster/security units/dns
   cluster/monitoring units/ready machine/machine failover/lease
-  failover/leader-change docs/tutorial`,
+  failover/leader-change power/sync docs/tutorial`,
 );
 
 /** `just ci` also runs these, in this order, on one cluster. */
@@ -50,7 +50,7 @@ export const sharingFiles = inFolder(
 export const solitaryFiles = inFolder(
   "test/e2e",
   `cluster/upgrade-sync failover/lease failover/leader-change machine/guest-agent machine/kernel machine/rig
-  docs/sync-guide storage/sync-wireguard units/resolver`,
+  docs/sync-guide power/sync power/sync-members storage/sync-wireguard units/resolver`,
 );
 
 /** These import TypeScript by an absolute path or in a child process, so `npm test` runs them under tsx, uncompiled. */
