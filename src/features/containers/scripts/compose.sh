@@ -163,6 +163,11 @@ other_volumes() {
   echo "OTHER_VOLUMES=${options# }" >"$RUNTIME_DIRECTORY/@volumes"
 }
 
+# Podman's default is 2,048 processes and threads, and Docker has none. Without the controller, crun would refuse even this option.
+lift_task_limit() {
+  if grep -qsw pids /sys/fs/cgroup/cgroup.controllers; then echo TASK_LIMIT=--pids-limit=-1; else echo TASK_LIMIT=; fi >"$RUNTIME_DIRECTORY/@tasks"
+}
+
 # memory_options OPTION... drops the limits if the kernel has no memory controller, as Docker does. With them, crun would fail.
 memory_options() {
   if ! grep -qw memory /sys/fs/cgroup/cgroup.controllers; then

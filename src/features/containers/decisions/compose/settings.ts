@@ -89,9 +89,11 @@ export function writeSettings(unit: UnitWriter, service: Value): void {
   const given = resources.check("service.deploy.resources").get("limits");
   given.check("service.deploy.resources.limits");
   for (const [key, quadlet, flag, form] of limits) set(quadlet, flag, given.get(key).text(form));
-  // Podman's default is 2,048 processes and threads, and Docker has none.
-  if (unit.generation >= 3 && !service.get("pids_limit").isSet && !given.get("pids").isSet)
-    unit.add("Container", "PidsLimit", -1);
+  if (unit.generation >= 3 && !service.get("pids_limit").isSet && !given.get("pids").isSet) {
+    unit.run("ExecStartPre", "lift_task_limit");
+    unit.add("Service", "EnvironmentFile", "-%t/flotilla-compose/%N/@tasks");
+    unit.add("Container", "PodmanArgs", "$TASK_LIMIT");
+  }
   const reserved = resources.get("reservations").check("service.deploy.resources.reservations");
   set(undefined, "memory-reservation", reserved.get("memory").text(forms.size));
   writeMemoryOptions(unit, memoryOptions);

@@ -117,7 +117,12 @@ test("volumes_from shares anonymous volumes too", () => {
 test("the machine decides on memory limits", () => {
   const { text, values } = convert({ "compose.yaml": web("mem_limit: 1g", "memswap_limit: 2g", "cpus: 1") });
   assert.match(text("shop-web.container"), " memory_options --memory=1g --memory-swap=2g\n");
-  assert.equal(values("shop-web.container", "PodmanArgs"), ["$OTHER_VOLUMES", "--cpus=1", "$MEMORY_OPTIONS"]);
+  assert.equal(values("shop-web.container", "PodmanArgs"), [
+    "$OTHER_VOLUMES",
+    "--cpus=1",
+    "$TASK_LIMIT",
+    "$MEMORY_OPTIONS",
+  ]);
 });
 
 test("missing files are told apart from errors", () => {

@@ -23,7 +23,7 @@ const options: readonly (readonly [given: string, line: string, warning?: string
   ["command: 'run\n    it''s ok''\n'\n    user: \"me\\\n    \"", 'Exec=run "its ok"'],
   ["command: [\n    'a]', # c\n  b\n]\n    labels: {\n    a: b }", 'Exec="a]" b'],
   ["devices: [{ source: /dev/a, target: /dev/b, permissions: r }]", "AddDevice=/dev/a:/dev/b:r"],
-  ["user: www", "PidsLimit=-1"],
+  ["user: www", "lift_task_limit"],
   ["working_dir: /scratch", "working_directory --image=docker.io/library/nginx /scratch"],
   ["runtime: nvidia", "library/nginx", "nvidia.com/gpu=all"],
   ["deploy: { resources: { reservations: { devices: [{ count: 1 }] } } }", "library/nginx", "under devices"],
