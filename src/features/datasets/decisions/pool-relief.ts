@@ -19,7 +19,7 @@ import {
   whyNoRoom,
 } from "./pool-space.ts";
 import { whyUnchecked } from "./replica-checks.ts";
-import { backupUnitOf, eligibleStandbys, isCurrent } from "./replication.ts";
+import { backupUnitOf, findStandby, isCurrent } from "./replication.ts";
 
 /** Deletes the oldest snapshots of a dataset on one machine, until `percent` of the pool is free. */
 export interface Trim {
@@ -81,7 +81,7 @@ export function decideReplicaMoves(now: Pools, from: string): CommandOf<"replace
       if (observed?.of(unit).active !== "active" || isRunning(observed.of(backupUnitOf(view, unit) ?? "")))
         return [];
       if (!view.state.backups.has(unit) || (isOneLeaving && !isFailing(view, unit))) return [];
-      const machine = eligibleStandbys(view, unit).find((id) => id !== from && isBetter(now, unit, id));
+      const machine = findStandby(view, unit, (id) => id !== from && isBetter(now, unit, id));
       return machine
         ? ({ kind: "replace-standby", unit, number: copy.number, machine, isForSpace: true } as const)
         : [];

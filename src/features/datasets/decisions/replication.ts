@@ -170,26 +170,31 @@ function decideReplication(
 }
 
 /**
- * The machines that may keep the replica of a service, best first. Those where a neighbour holds one of its claims come last: the
- * service cannot start there, but any other machine can restore from them.
+ * The best machine for the replica of a service, among those that `isCandidate` admits. One where a neighbour holds a claim of the
+ * service comes last: the service cannot start there, but any other machine can restore from it.
  */
-export function eligibleStandbys(view: View, unit: string): string[] {
+export function findStandby(
+  view: View,
+  unit: string,
+  isCandidate: (id: string) => boolean = () => true,
+): string | undefined {
   const group = view.catalog.group(unit);
-  return rank(view, group)
-    .inOrder.filter(({ id }) => id !== view.homeOf(unit))
-    .map((machine) => ({ id: machine.id, against: refusals(view, group, machine) }))
-    .filter(({ against }) => against.every((refusal) => isClaimRefusal(view, group, refusal)))
-    .sort((a, b) => a.against.length - b.against.length)
-    .map(({ id }) => id);
+  let contested: string | undefined;
+  for (const machine of rank(view, group).inOrder) {
+    if (machine.id === view.homeOf(unit) || !isCandidate(machine.id)) continue;
+    const against = refusals(view, group, machine);
+    if (against.length === 0) return machine.id;
+    if (against.every((refusal) => isClaimRefusal(view, group, refusal))) contested ??= machine.id;
+  }
+  return contested;
 }
 
 /** Tries each eligible machine with room once. If all of them fail, replication returns to the standby that has a replica. */
 function nextStandby(now: Pools, unit: string, { machine, copy, fallback }: NewestData): string | undefined {
   const excluded = [machine, copy?.machine, ...(fallback?.tried ?? [])];
-  const ids = eligibleStandbys(now.view, unit);
   return (
-    ids.find((id) => !excluded.includes(id) && !lacksRoom(now, unit, id)) ??
-    ids.find((id) => id === fallback?.copy.machine)
+    findStandby(now.view, unit, (id) => !excluded.includes(id) && !lacksRoom(now, unit, id)) ??
+    findStandby(now.view, unit, (id) => id === fallback?.copy.machine)
   );
 }
 
@@ -275,8 +280,8 @@ export function chooseStandby(
     return undefined;
   const host = state.machines.get(newest.copy?.machine ?? "");
   if (host && mayReturn(host) && host.status !== "lost") return undefined;
-  const ids = eligibleStandbys(view, unit);
-  const machine = ids.find((id) => !lacksRoom({ view, machines }, unit, id)) ?? ids[0];
+  const machine =
+    findStandby(view, unit, (id) => !lacksRoom({ view, machines }, unit, id)) ?? findStandby(view, unit);
   return machine === undefined ? undefined : { kind: "copy-place", unit, stay: newest.stay, machine };
 }
 
@@ -323,7 +328,12 @@ export function withReplicationKey(view: View, record: UnitRecord): UnitRecord {
 }
 
 /** The grants that `machine` must have at `wallMs`. `readers` are services that read their former replica there. */
-export function grantsOn(view: View, machine: string, wallMs: number, readers: readonly string[] = []): Grant[] {
+export function grantsOn(
+  view: View,
+  machine: string,
+  wallMs: number,
+  readers: readonly string[] = [],
+): Grant[] {
   return [...view.state.newestData].flatMap(([unit, { keys, paths, copy, fallback }]) => {
     const isStandby = [copy?.machine, fallback?.copy.machine, ...pinHoldersOf(view.state, unit)].includes(
       machine,
