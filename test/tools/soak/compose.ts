@@ -14,10 +14,11 @@ export async function importImage({ rig, operator }: Site) {
 }
 
 export function writeProject({ rig, setup, operator }: Site, version: number) {
+  const interval = setup.hasPool ? "" : `interval: ${COPY_INTERVAL_S}s, `;
   operator.write(
     "units/compose.yaml",
     "name: db",
-    `x-flotilla: { interval: ${COPY_INTERVAL_S}s, max_data_loss: ${MAX_LOSS_S}s, address: ${floatingAddress(rig)}/24 }`,
+    `x-flotilla: { ${interval}max_data_loss: ${MAX_LOSS_S}s, address: ${floatingAddress(rig)}/24 }`,
     "services:",
     "  redis:",
     `    image: ${IMAGE}`,

@@ -6,7 +6,7 @@ import { IMAGE, REDIS_COMMAND } from "./compose.ts";
 import { engines } from "./engines.ts";
 import { persisting } from "./persisting.ts";
 import { type Ack, judgeLoss, LAG_S } from "./rules.ts";
-import { COPY_INTERVAL_S, MAX_LOSS_S } from "./setup.ts";
+import { MAX_LOSS_S } from "./setup.ts";
 import type { Site } from "./site.ts";
 
 export interface Neighbour {
@@ -31,7 +31,7 @@ export async function deployNeighbours({ operator, patienceS, neighbours }: Site
     operator.local("mkdir", name);
     operator.write(
       `${name}/compose.yaml`,
-      `x-flotilla: { interval: ${COPY_INTERVAL_S}s, max_data_loss: ${MAX_LOSS_S}s }`,
+      `x-flotilla: { max_data_loss: ${MAX_LOSS_S}s }`,
       "services:",
       "  cache:",
       `    image: ${IMAGE}`,
