@@ -18,10 +18,13 @@ test("the guide to synchronous volumes works as written, from init to a failover
   const reader = await openReader(rig);
   const [init, ...rest] = stepsOfPage("guides/sync-volumes.md");
   await reader.follow([init]);
-  // These kernels have no WireGuard, and are too slow for the default lease.
+  // These kernels have no WireGuard, and are too slow for the default lease and timeout.
   const file = `${reader.home}/cluster.toml`;
   writeFileSync(file, `private_network = true\n${readFileSync(file, "utf8")}\n[lease]\nttl_ms = 15000\n`);
-  await reader.follow(rest);
+  const patience = "export FLOTILLACTL_REQUEST_TIMEOUT=120\n";
+  await reader.follow(
+    rest.map((step) => (step.action === "run" ? { ...step, text: patience + step.text } : step)),
+  );
 });
 
 test.run();

@@ -145,4 +145,12 @@ step("a restore takes room for one more copy of the data, and gives it back", as
   assert.ok((await sizeMib()) <= Math.max(before, 832));
 });
 
+step("a restore hook has room to add data", async (home) => {
+  const hook = "DataHook=restore fallocate -l 250M unpacked";
+  await declare(`sync 512M\nDataBackup=/dev/shm/backups\nDataInterval=1h\n${hook}`);
+  await cluster.expect("backup", "restore", WRITER, "--yes");
+  restoredMs = Date.now();
+  assert.is(Number(await home.exec("stat", "-c", "%s", `${WRITER_DATA}/unpacked`)), 250 * 2 ** 20);
+});
+
 test.run();
