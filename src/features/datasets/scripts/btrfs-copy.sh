@@ -283,7 +283,9 @@ save() {
   [ "${BACKUP_STOPPED:-}" != yes ] || keep=
   # Closing descriptor 6 ends a pause.
   trap 'exec 6>&-; release_space' EXIT
-  stay=$(sort -n "$directory.flotilla-stay" | tail -n 1)
+  read_placement "$directory"
+  [ -e "$marker" ] || fail backup-stale "$directory has no placement marker"
+  stay=$placement
   await_start "$stay"
   began=${EPOCHREALTIME/./}
   keep_connection
@@ -336,7 +338,7 @@ bring() { # NAME. The existing directory is set aside only after the snapshot ha
   begin $new
   btrfs subvolume snapshot "$copies/$1/data" "$copies/.$new/data" >/dev/null
   each_path complete_path "$copies/.$new/data"
-  if has_data "$directory"; then mv -T "$directory" "$directory.before-$(date +%Y%m%dT%H%M%S)"; fi
+  if has_data "$directory"; then set_aside "$directory" keep-marker; fi
   [ ! -e "$directory" ] || rmdir "$directory"
   mv -T "$copies/.$new/data" "$directory"
   rmdir "$copies/.$new"

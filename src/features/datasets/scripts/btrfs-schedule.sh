@@ -4,11 +4,8 @@
 # Other units make these checks in steps of their own, which would double the cost of a run without changes.
 check_preconditions() {
   [ "${BACKUP_STOPPED:-}" = yes ] || systemctl is-active --quiet -- "$BACKUP_WHILE" || exit 75
-  local stay=0 line
-  [ ! -e "$directory.flotilla-stay" ] || while read -r line; do
-    [[ ! $line =~ ^[0-9]+$ ]] || ((line <= stay)) || stay=$line
-  done <"$directory.flotilla-stay"
-  ((stay >= ${BACKUP_NEWEST:-0})) || fail backup-stale "$directory is out of date: see flotillactl data list"
+  read_placement "$directory"
+  ((10#$placement >= ${BACKUP_NEWEST:-0})) || fail backup-stale "$directory is out of date: see flotillactl data list"
 }
 
 confirm_current() { # Fails unless the standby still has the snapshot of an unchanged dataset.

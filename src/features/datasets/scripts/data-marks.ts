@@ -32,8 +32,12 @@ export interface DataMark {
 /** `unmarked`: there are no data, or no place for the record. The others are as in `DataOrigin`. */
 export type MarkAnswer = "kept" | "restored" | "stale" | "unmarked";
 
+const withoutComments = (script: string): string => script.replace(/^\s*(#.*\n\s*)*/gm, "").trim();
+
+const markerFunctions = withoutComments(shellScript("features/datasets/scripts/marker.sh"));
+
 /** Sets $d to the directory, $m to its file of placement numbers, and $s to the highest. A mount point can have no such file. */
-const readMark = shellScript("features/datasets/scripts/read-stay.sh").trimEnd();
+const readMark = `${markerFunctions}\n${shellScript("features/datasets/scripts/read-stay.sh").trimEnd()}`;
 
 const hasData = `(set -f; IFS=:; for p in \${BACKUP_MOUNTS:-/}; do [ -z "$(ls -A "$d$p" 2>/dev/null)" ] || exit 0; done; exit 1)`;
 /**
@@ -80,7 +84,7 @@ const command = (key: string, script: string): string => {
 /** The common part of restore-guard.sh and its steps, without comments. Each step begins with the name of its Exec line. */
 const [guardStart = "", ...guardSteps] = shellScript("features/datasets/scripts/restore-guard.sh")
   .split("# step: ")
-  .map((part) => part.replace(/^\s*(#.*\n\s*)*/gm, "").trim());
+  .map(withoutComments);
 
 /**
  * Lines for the restore unit `by`. They set outdated data aside before it runs, and fail if there are no data afterwards.
@@ -94,7 +98,7 @@ export function restoreSteps(by: string, unit: string, newest: number, where: st
   const variables = `newest=${newest} run="${restoreDirectory}/${by}" ${failure}`;
   return guardSteps.map((step) => {
     const [key = "", ...lines] = step.split("\n");
-    return command(key, [variables, guardStart, ...lines].join("\n"));
+    return command(key, [variables, markerFunctions, guardStart, ...lines].join("\n"));
   });
 }
 

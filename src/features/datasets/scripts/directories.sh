@@ -1,5 +1,5 @@
 #!/bin/bash
-# Lists and deletes the directories of a dataset on one machine. The functions of btrfs-subvolumes.sh precede this script.
+# Lists and deletes the directories of a dataset on one machine. The functions of marker.sh and btrfs-subvolumes.sh precede this script.
 #
 #   directories.sh list DIRECTORY REPOSITORY [MOUNT...]
 #                                                prints KIND, STAY, BYTES, MODIFIED and PATH of each, separated by tabs
@@ -18,12 +18,7 @@ fail() {
   exit 1
 }
 
-# The last placement in which the service used a directory, or 0.
-stay_of() {
-  local marker
-  marker=$(readlink -m "$1").flotilla-stay
-  { echo 0; [ ! -e "$marker" ] || sed -n '/^[0-9][0-9]*$/p' "$marker"; } | sort -n | tail -n 1
-}
+stay_of() { read_placement "$1" && echo "${placement:?}"; }
 
 declare -A sizes # by path, for directories that share blocks; empty if unknown
 
@@ -79,9 +74,8 @@ delete() { # PATH STAY
     [ ! -e "$directory.flotilla-snapshot/atomic" ] || btrfs -q subvolume delete "$directory.flotilla-snapshot/atomic"
     rm -rf --one-file-system "$directory.flotilla-snapshot"
     # An interrupted deletion must not leave partial data where the service would find them.
-    path=$directory.before-$(date +%Y%m%dT%H%M%S).$$
-    mv -T "$directory" "$path"
-    [ ! -e "$directory.flotilla-stay" ] || mv -T "$directory.flotilla-stay" "$path.flotilla-stay"
+    set_aside "$directory" >/dev/null
+    path=$aside
   fi
   exec 9<&-
   [[ $path != *.dataset ]] || directory=$path unmount_directories

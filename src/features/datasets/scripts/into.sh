@@ -63,8 +63,8 @@ expect_replaceable() {
   [ -n "$restorer" ] || return 0
   # The restore unit would take the copy for outdated data, and set it aside.
   newest=$(setting "$restorer" FLOTILLA_NEWEST)
-  marked=$(grep -sxE '[0-9]+' "$directory.flotilla-stay" | sort -n | tail -n 1)
-  [ "${marked:-0}" -ge "${newest:-0}" ] || fail restore-not-home "$service has not run on this machine with its latest data"
+  read_placement "$directory"
+  [ "${placement:?}" -ge "${newest:-0}" ] || fail restore-not-home "$service has not run on this machine with its latest data"
 }
 
 expect_stopped() {
@@ -198,8 +198,8 @@ swap() {
   # A request that an interrupted restore has left would replace the copy at the next start.
   [ -z "$restorer" ] || rm -f "/run/flotilla-restore/$restorer"
   trap '' TERM
-  before=$directory.before-$(date +%Y%m%dT%H%M%S)
-  [ ! -e "$before" ] || before=$before.$$
+  name_aside "$directory"
+  before=${aside:?}
   # An interrupted attempt may have renamed the directory already.
   if [ -e "$directory" ] || [ ! -e "$work/before" ]; then durable_write "$work/before" echo "$before"; fi
   [ ! -e "$directory" ] || mv -T "$directory" "$before"

@@ -1,16 +1,7 @@
 # shellcheck shell=sh
 # The first and last step of a restore unit in the mounted layout: see layout.sh. Either may be interrupted at any point.
 
-placement_of() { { echo 0; grep -sxE '[0-9]+' "$1.flotilla-stay"; } | sort -n | tail -n 1; }
-
-is_newest() { [ "$(placement_of "$1")" -ge "${FLOTILLA_NEWEST:-0}" ]; }
-
-set_aside() {
-  aside=$1.before-$(date +%Y%m%dT%H%M%S)
-  mv -T "$1" "$aside"
-  [ ! -e "$1.flotilla-stay" ] || mv -T "$1.flotilla-stay" "$aside.flotilla-stay"
-  echo "$1 was renamed to $aside"
-}
+is_newest() { read_placement "$1" && [ "${placement:?}" -ge "${FLOTILLA_NEWEST:-0}" ]; }
 
 # Such a mount would be copied into the dataset, or detached together with the directory.
 refuse_mount_below() { ! has_mount_below "$1" || fail restore-mount-point "a file system is mounted below $1: mount it elsewhere"; }
@@ -77,10 +68,7 @@ needs_only_mounts() {
     for file in "$path.dataset" "$path".flotilla-* "$path".dataset.flotilla-*; do [ ! -e "$file" ] || return; done
     ! has_entries "$dataset$path" || is_filled=yes
   done
-  while read -r number; do
-    case $number in '' | *[!0-9]*) ;; *) [ -z "$is_filled" ] || [ "$number" -lt "$FLOTILLA_NEWEST" ] || return 0 ;; esac
-  done <"$dataset.flotilla-stay"
-  return 1
+  [ -n "$is_filled" ] && is_newest "$dataset"
 }
 
 # Does all the work of the unit in that case. Its other steps, including those of restore-guard.sh, then end at once.
@@ -118,8 +106,8 @@ import_paths() {
   rm -rf "$dataset/.importing"
   if [ -z "$former" ] && is_emptied "$dataset"; then
     # A bare number confirms an empty directory: see restore-guard.sh.
-    number=$(placement_of "$dataset")
-    echo "$number" >>"$dataset.flotilla-stay"
+    read_placement "$dataset"
+    echo "$placement" >>"${marker:?}"
     return
   fi
   [ ! -d "$dataset" ] || holds_data "$dataset" || find "$dataset" -mindepth 1 -type d -empty -delete
@@ -128,7 +116,8 @@ import_paths() {
     ! has_data "$dataset" || set_aside "$dataset"
     [ -d "$dataset" ] || make_dataset "$dataset"
     rm -f "$dataset.flotilla-stay"
-    [ ! -e "$former.flotilla-stay" ] || placement_of "$former" | sed 's/.*/ran &\n&/' | dd of="$dataset.flotilla-stay" conv=excl,fsync status=none
+    read_placement "$former"
+    [ ! -e "$marker" ] || printf 'ran %s\n%s\n' "$placement" "$placement" | dd of="$dataset.flotilla-stay" conv=excl,fsync status=none
   fi
   each_path import_path
   [ -z "$outgrown" ] || set_aside "$outgrown"

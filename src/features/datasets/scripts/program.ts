@@ -4,7 +4,7 @@ import { dataKinds } from "../options/kinds.ts";
 
 const kindScripts = [...dataKinds.values()].flatMap(({ scripts }) => scripts);
 const restic = ["restic", "history"];
-const save = [...restic, "replica", "locks", "layout", "pause", "snapshot", "mirror", "save"];
+const save = [...restic, "replica", "locks", "marker", "layout", "pause", "snapshot", "mirror", "save"];
 const store = [
   ...restic,
   "replica",
@@ -15,7 +15,7 @@ const store = [
   "store",
   ...new Set(kindScripts),
 ];
-const restore = [...restic, "replica", "layout", "mount", "restore"];
+const restore = [...restic, "replica", "marker", "layout", "mount", "restore"];
 
 /** The scripts of each program, besides common.sh, durable.sh and those of the kind. */
 export const programs = new Map(
@@ -24,7 +24,7 @@ export const programs = new Map(
     restore,
     archive: [...save, "archive"],
     "restore-archive": [...restore, "restore-archive"],
-    mount: ["layout", "mount"],
+    mount: ["marker", "layout", "mount"],
     "restore-dump": [...restic, "ownership", "restore-dump"],
     "postgresql-start": ["ownership", "postgresql-start"],
     "mariadb-start": ["ownership", "mariadb-start"],
@@ -32,7 +32,7 @@ export const programs = new Map(
     "replica-check": ["restic", "replica", "replica-check"],
     request: ["request"],
     store,
-    into: [...store, "request", "into"],
+    into: [...store, "marker", "request", "into"],
   }),
 );
 
@@ -92,5 +92,5 @@ export const btrfsScript = (): string =>
   shellScript("features/datasets/scripts/btrfs-copy.sh", {
     UNCHANGED: joinScripts("btrfs-unchanged"),
     SHARED_FUNCTIONS: joinScripts("btrfs-subvolumes", "btrfs-space"),
-    FUNCTIONS: joinScripts("layout", "pause", "btrfs-files", "btrfs-schedule"),
+    FUNCTIONS: joinScripts("marker", "layout", "pause", "btrfs-files", "btrfs-schedule"),
   });

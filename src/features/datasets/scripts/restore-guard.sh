@@ -1,5 +1,5 @@
 #!/bin/sh
-# The steps that the cluster adds to every restore unit. machine/data/data-copy.ts puts the common part and one step into each
+# The steps that the cluster adds to every restore unit. data-marks.ts puts marker.sh, the common part and one step into each
 # Exec line of a drop-in, so this file must not contain single quotes outside comments.
 #
 # DIRECTORY.flotilla-stay lists the placements in which the service used the directory. The cluster precedes each number with a
@@ -10,10 +10,9 @@
 # See mount_early in mount.sh.
 if read -r id 2>/dev/null <"$run.mounted" && [ "$id" = "${INVOCATION_ID:-}" ]; then exit 0; fi
 d=${BACKUP_DIRECTORY:-}
-marker=$(readlink -m "${d:-/}").flotilla-stay
-stay=$(grep -sxE "[0-9]+" "$marker" | sort -n | tail -n 1)
+read_placement "${d:-/}"
 is_guarded() { [ -n "$d" ] && ! mountpoint -q "$d"; }
-is_old() { is_guarded && [ "${stay:-0}" -lt "$newest" ]; }
+is_old() { is_guarded && [ "$placement" -lt "$newest" ]; }
 has_data() ( set -f; IFS=:; for path in ${BACKUP_MOUNTS:-/}; do [ -z "$(ls -A "$d$path" 2>/dev/null)" ] || exit 0; done; exit 1 )
 mkdir -p "${run%/*}"
 
@@ -24,10 +23,8 @@ if is_old && has_data; then
   exec 9<"$(dirname "$d")"
   flock 9 || echo "continuing without a lock"
   if has_data; then
-    aside=$d.before-$(date +%Y%m%dT%H%M%S)
-    mv -T "$d" "$aside"
-    [ ! -e "$marker" ] || mv -T "$marker" "$aside.flotilla-stay"
-    echo "$d is out of date and was renamed to $aside"
+    echo "$d is out of date"
+    set_aside "$d"
   fi
 fi
 has_data || : >"$run.began"

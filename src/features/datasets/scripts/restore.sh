@@ -53,8 +53,8 @@ vacate_volume() (
 # A new machine may have files in the directory, such as the empty database of a package. They would become the latest snapshot of
 # a lost cluster's repository. They may also be data that an administrator has rescued, so only a person can choose.
 expect_known_data() {
-  marker=$(readlink -m "$directory").flotilla-stay
-  [ -n "${BACKUP_CLUSTER:-}" ] && [ -z "${FLOTILLA_NEWEST:-}${BACKUP_COPY+set}" ] && [ ! -e "$marker" ] && ! mountpoint -q "$directory" || return 0
+  read_placement "$directory"
+  [ -n "${BACKUP_CLUSTER:-}" ] && [ -z "${FLOTILLA_NEWEST:-}${BACKUP_COPY+set}" ] && [ ! -e "${marker:?}" ] && ! mountpoint -q "$directory" || return 0
   if ! listing=$(use_restic && query snapshots --no-lock --json --tag="$BACKUP_TAG" 2>&1); then
     echo "the repository is new or cannot be read, so the first backup will compare the existing files with it"
     : >"$directory.flotilla-uncompared"
@@ -141,7 +141,7 @@ replace_directory() {
   )
   [ -n "${BACKUP_MOUNTS:-}" ] || hook "${RESTORE_STAGED:-}" staged "$restored"
   sync -f "$staging"
-  if [ -e "$directory" ] && { [ -s "$request" ] || has_data "$directory"; }; then mv -T "$directory" "$directory.before-$(date +%Y%m%dT%H%M%S)"; fi
+  if [ -e "$directory" ] && { [ -s "$request" ] || has_data "$directory"; }; then set_aside "$directory" keep-marker; fi
   [ ! -e "$directory" ] || rmdir "$directory"
   durable_rename "$restored" "$directory"
   [ -n "${BACKUP_COPY:-}" ] || rm -f "$directory.flotilla-uncompared"

@@ -167,7 +167,9 @@ save() {
   if [ ! -e "$BACKUP_LOCK.clean" ] || [ "$(cat "$BACKUP_LOCK.clean")" != "${BACKUP_COPY:-}" ]; then claim_repository; fi
   rm -f "$BACKUP_LOCK.clean"
   echo "${BACKUP_COPY:-}" >"$BACKUP_LOCK.begun"
-  stay=$(sort -n "$(readlink -f "$BACKUP_DIRECTORY").flotilla-stay" 2>/dev/null | tail -n 1)
+  read_placement "$BACKUP_DIRECTORY"
+  stay=""
+  [ "${placement:?}" = 0 ] || stay=$placement
   tag=$BACKUP_TAG${stay:+,stay-$stay}${BACKUP_COPY:+,copy-$BACKUP_COPY}
   choose_timeline
   set -f

@@ -35,6 +35,7 @@ export const withSubvolumeFunctions = (script: string): string =>
   `${shellScript("features/datasets/scripts/btrfs-subvolumes.sh")}${script}`;
 
 export const directoriesScript = (): string =>
+  shellScript("features/datasets/scripts/marker.sh") +
   withSubvolumeFunctions(shellScript("features/datasets/scripts/directories.sh"));
 
 async function run(connection: Connection, args: readonly string[], limitMs: number): Promise<string> {

@@ -6,7 +6,7 @@ import * as assert from "uvu/assert";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { statusOf } from "../../../../src/cli/commands/cluster.ts";
 import { dataSteps } from "../../../../src/features/datasets/scripts/data-marks.ts";
-import { shellScript } from "../../../../src/util/shell-script.ts";
+import { directoriesScript } from "../../../../src/features/datasets/scripts/storage.ts";
 import { database, saver, unit } from "../decisions/database.ts";
 
 const standby = { environment: "BACKUP_COPY= BACKUP_STOPPED=no" };
@@ -38,7 +38,7 @@ test("lost writes are shown for as long as their directory exists, and the clust
 
 test("a directory is found after a restore has renamed it, and an empty mount point proves nothing", () => {
   const parent = mkdtempSync(`${tmpdir()}/flotilla-`);
-  const input = shellScript("features/datasets/scripts/directories.sh");
+  const input = directoriesScript();
   const locate = () => {
     const { status, stdout } = spawnSync("bash", ["-s", "locate", `${parent}/db`, "7"], {
       input,

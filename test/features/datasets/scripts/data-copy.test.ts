@@ -295,7 +295,9 @@ test("the empty directory of a failed import does not hide the original data", (
     ],
     ...["sh", "-ec"],
     [
-      ...["common", "layout", "mount"].map((name) => shellScript(`features/datasets/scripts/${name}.sh`)),
+      ...["common", "marker", "layout", "mount"].map((name) =>
+        shellScript(`features/datasets/scripts/${name}.sh`),
+      ),
       // Flushing the host's file system can take minutes.
       "sync() { :; }; import_paths",
     ].join("\n"),
