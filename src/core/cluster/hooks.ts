@@ -3,7 +3,7 @@ import type { Proof } from "../lease/proof.ts";
 import type { ApplyContext, Command, CommandDefinition } from "./command.ts";
 import type { ClusterEvent, StructuredEvent, Wording } from "./events.ts";
 import type { Move } from "./placements.ts";
-import type { Answer, ClusterState, Desired, MachineRecord, Placement, UnitRecord } from "./state.ts";
+import type { Answer, ClusterState, Desired, Placement, UnitRecord } from "./state.ts";
 import type { Submit, SubmittedUnit } from "./units.ts";
 
 /**
@@ -40,8 +40,8 @@ interface UnitHooks {
 
 /** Called by the commands in placements.ts. */
 interface PlacementHooks {
-  /** Whether the feature requires all units to leave the machine, as a drain does. */
-  drains?(state: ClusterState, machine: MachineRecord): boolean;
+  /** Whether a planned reboot of the machine is under way, which clears it of units. */
+  isRebooting?(state: ClusterState, machine: string): boolean;
   /** The final check of a placement, against the state at the time of its commit. */
   refusePlacement?(state: ClusterState, unit: string, machine: string): Answer | undefined;
   /** The unit has been placed. Its entry in `moves`, if any, is still present. */

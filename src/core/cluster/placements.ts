@@ -217,7 +217,10 @@ export function startAgain(ctx: ApplyContext, units: readonly string[]): void {
 
 /** Whether a machine must be cleared of units and accepts no new ones, for example because it is drained. */
 export const isEmptied = (state: ClusterState, machine: MachineRecord): boolean =>
-  machine.isDrained || hooksOf("state").some((hooks) => hooks.drains?.(state, machine));
+  machine.isDrained || isRebooting(state, machine.id);
+
+export const isRebooting = (state: ClusterState, machine: string): boolean =>
+  hooksOf("state").some((hooks) => hooks.isRebooting?.(state, machine));
 
 /** Whether every one of these units is placed on that machine, in that boot and that generation. */
 export function isHeld({ placements }: ClusterState, { machine, bootId, units }: Held): boolean {

@@ -198,6 +198,6 @@ export const hooks: StateHooks = {
   initial: () => ({ rebootTurn: null, rebootRound: null }),
   commands,
   wording,
-  drains: (state, { id }) => isRebooting(state, id),
+  isRebooting,
   restored: () => ({ rebootTurn: null, rebootRound: null }),
 };

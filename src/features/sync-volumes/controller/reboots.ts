@@ -1,7 +1,8 @@
 // The part of volumes in a planned reboot. It is kept in memory: a new leader prepares the reboot again.
 
+import { isRebooting } from "../../../core/cluster/placements.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
-import { isRebooting, type RebootSlot } from "../../maintenance/state.ts";
+import type { RebootSlot } from "../../maintenance/state.ts";
 import { describeMissing } from "../decisions/observations.ts";
 import { awaitsCopy, dependsOn, isRebuilding } from "../decisions/reboots.ts";
 import { orderFor } from "../decisions/transitions.ts";

@@ -1,9 +1,9 @@
 // What users are told about a volume.
 
+import { isRebooting } from "../../../core/cluster/placements.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { formatTimeSpan } from "../../../core/unit/values.ts";
 import type { VolumeStatus } from "../../datasets/routes/volume-status.ts";
-import { isRebooting } from "../../maintenance/state.ts";
 import type { Copy, SyncVolume } from "../state.ts";
 import { hasContents } from "./hooks.ts";
 import { describeMissing, findCopy, isDeleted, type Observations } from "./observations.ts";

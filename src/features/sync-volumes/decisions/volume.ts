@@ -1,6 +1,7 @@
 // Feeds the state machine from the cluster's state, and decides what it leaves open: machines, size and contents.
 
 import { isObeying } from "../../../core/cluster/machines.ts";
+import { isRebooting } from "../../../core/cluster/placements.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
@@ -8,7 +9,6 @@ import { refusals, unmatchedMetadata } from "../../../core/schedule/constraint.t
 import { rank } from "../../../core/schedule/schedule.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isWanted, movingTo } from "../../../core/schedule/wanted.ts";
-import { isRebooting } from "../../maintenance/state.ts";
 import { homeOf, type SyncVolume } from "../state.ts";
 import { canHold, declaredBytes, declaredVolume, usesInGroup } from "./hooks.ts";
 import { findCopy, type Observations } from "./observations.ts";
