@@ -11,7 +11,7 @@ import { applyGroup, destroyGroup, moveGroup } from "./group.ts";
 import { keepSilent, neverRead, sendCountlessValues, talkNonsense } from "./hostile.ts";
 import { destroyInstances, destroyTemplate, instanceNames, submitTemplate } from "./instances.ts";
 import { watchRenewals } from "./lease-watch.ts";
-import { allReady, apiSocketOf } from "./site.ts";
+import { allReady, apiSocketOf, destroy, writeUnit } from "./site.ts";
 
 const REDIS = "app-redis.service";
 const UNITS = 1_000;
@@ -30,7 +30,16 @@ const group: Burdens = {
 const start: Burdens = {
   "1000 units start": (cluster) => cluster.expect("start", ...instanceNames(UNITS)),
 };
-const requests: Burdens = { "five requests with ten million values": sendCountlessValues };
+const requests: Burdens = {
+  "five requests with ten million values": sendCountlessValues,
+  "6 MB of units are submitted": async (cluster) => {
+    const names = Array.from({ length: 300 }, (_, index) => `large-${index}.service`);
+    const textOf = (name: string) =>
+      `[Service]\nExecStart=/bin/true\n${`# ${name.padEnd(77, ".")}\n`.repeat(250)}`;
+    await cluster.expect("submit", ...names.map((name) => writeUnit(cluster, name, textOf(name))));
+    await destroy(cluster, names);
+  },
+};
 const all: Burdens = {
   "no load": () => sleep(systemClock, SECONDS * 1_000),
   ...group,
