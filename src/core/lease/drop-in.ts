@@ -78,13 +78,18 @@ export const requiringGate = (unit: string, dropInText: string): string =>
  */
 function containerCleanup({ text }: PushedUnit): string[] {
   if (!text.includes("[X-Container]")) return [];
-  const removal = /^ExecStopPost=-(\S*podman .*\brm (?:-v )?-f -i \S+)$/m.exec(text)?.[1];
-  if (removal === undefined) return [];
-  // Without the file Podman would do nothing, but take its time to start.
-  const idFile = / --cidfile=(\S+)$/.exec(removal)?.[1];
-  const condition = idFile ? `/bin/sh -c '[ ! -e "$$0" ] || exec "$$@"' ${idFile} ` : "";
-  return [`ExecStartPre=-${condition}${removal}`];
+  const removal = /^ExecStopPost=(-(?:\/bin\/sh -c '.*' \S+ )?\S*podman .*\brm (?:-v )?-f -i \S+)$/m.exec(
+    withConditionalRemoval(text),
+  )?.[1];
+  return removal === undefined ? [] : [`ExecStartPre=${removal}`];
 }
+
+/** Podman deletes the ID file with the container. Without the file, its removal would do nothing, but take its time to start. */
+export const withConditionalRemoval = (text: string): string =>
+  text.replace(
+    /^ExecStopPost=-(\S*podman .*\brm (?:-v )?-f -i --cidfile=(\S+))$/m,
+    (_, removal, idFile) => `ExecStopPost=-/bin/sh -c '[ ! -e "$$0" ] || exec "$$@"' ${idFile} ${removal}`,
+  );
 
 /** One quoted word, whatever it contains: parts of it come from machines (systemd.syntax(7), Quoting). */
 const quoted = (text: string): string => {

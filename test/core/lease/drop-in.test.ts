@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { dropIn, dropInPath } from "../../../src/core/lease/drop-in.ts";
+import { dropIn, dropInPath, withConditionalRemoval } from "../../../src/core/lease/drop-in.ts";
 import { wholeText } from "../../../src/core/unit/attachment.ts";
 
 const marker =
@@ -75,10 +75,11 @@ test("an exclusive Quadlet service removes a fenced container before it starts",
   const removal = "-/usr/bin/podman rm -v -f -i --cidfile=%t/%N.cid";
   const text = `[Service]\nExecStopPost=${removal}\n`;
   const unit = { name: "web.service", text, isExclusive: true };
-  assert.match(
-    dropIn({ ...unit, text: `[X-Container]\n${text}` }),
-    `ExecStartPre=-/bin/sh -c '[ ! -e "$$0" ] || exec "$$@"' %t/%N.cid ${removal.slice(1)}\n`,
-  );
+  for (const installed of [text, withConditionalRemoval(text)])
+    assert.match(
+      dropIn({ ...unit, text: `[X-Container]\n${installed}` }),
+      `ExecStartPre=-/bin/sh -c '[ ! -e "$$0" ] || exec "$$@"' %t/%N.cid ${removal.slice(1)}\n`,
+    );
   assert.not.match(dropIn(unit), "ExecStartPre");
 });
 

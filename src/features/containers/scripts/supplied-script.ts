@@ -1,5 +1,6 @@
 import { upgradeComposeUnit } from "../../../compat/compose-generations.ts";
 import type { UnitRecord } from "../../../core/cluster/state.ts";
+import { withConditionalRemoval } from "../../../core/lease/drop-in.ts";
 import type { Attachment } from "../../../core/unit/attachment.ts";
 import { scriptVersion } from "../../../util/shell-script.ts";
 import type { Image } from "../options.ts";
@@ -14,7 +15,7 @@ export function withSuppliedScript(record: UnitRecord, image: Image | undefined)
   const stored = files.find(({ name }) => name.endsWith(".prepare.sh"));
   if (!stored) return record;
   const isShipped = isShippedScript(stored.text);
-  const text = upgradeComposeUnit(record.text, isShipped);
+  const text = withConditionalRemoval(upgradeComposeUnit(record.text, isShipped));
   if (!isShipped) return { ...record, text };
 
   const supplied: Attachment[] = [{ ...stored, text: composeScript() }];
