@@ -2,6 +2,7 @@ import type { UnitView } from "../../../api/contract/unit.ts";
 import { differenceOf } from "../../../cli/output/diff.ts";
 import { describeSecrets } from "../../../cli/units/local-unit.ts";
 import { lossOf } from "../../../cli/units/scale-plan.ts";
+import { inKnownOrder } from "../../containers/decisions/order.ts";
 import { withOtherImage } from "../../containers/decisions/pin.ts";
 import { projectsAmong, servicesAmong } from "../../containers/options/compose.ts";
 import { isQuadlet } from "../../containers/options.ts";
@@ -111,11 +112,9 @@ function shortDifferenceOf(local: Change["local"], known: Change["known"]): stri
   const files = (known.files ?? []).map((file) =>
     file.text && isQuadlet(file.name) ? { ...file, text: withOtherImage(file.text, from, to) } : file,
   );
+  const text = inKnownOrder({ ...known, text: withOtherImage(known.text, from, to) }, local.unit);
   const images = [from, to].map(({ reference, id }) => `${reference} (${id.slice(0, 12)})`);
-  return [
-    `image: ${images.join(" -> ")}`,
-    ...differenceOf(local, { ...known, text: withOtherImage(known.text, from, to), files }),
-  ];
+  return [`image: ${images.join(" -> ")}`, ...differenceOf(local, { ...known, text, files })];
 }
 
 function summarize({ changes, removed, stuck, surplus, unchanged }: Plan): string {

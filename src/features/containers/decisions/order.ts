@@ -2,7 +2,7 @@ import { type Entry, parseUnitFile, serializeUnitFile, type UnitFile } from "../
 import type { Unit } from "../../../core/unit/unit.ts";
 import { splitWords } from "../../../core/unit/values.ts";
 import { plainText } from "../../../util/text-file.ts";
-import type { QuadletFile } from "../options.ts";
+import { mentionsPin, type QuadletFile } from "../options.ts";
 import { withoutPin } from "./pin.ts";
 
 const isStart = (entry: Entry): boolean =>
@@ -29,9 +29,10 @@ export function inKnownOrder({ name, text }: QuadletFile, known: Unit | undefine
   const [start, former] = [file.entries.findLast(isStart), before.entries.findLast(isStart)];
   if (!start || !former || settingsIn(file) !== settingsIn(before)) return text;
   const { image } = known.flotilla;
-  const command = image
-    ? former.text.replace(`--pull=never sha256:${image.id}`, image.reference)
-    : former.text;
+  const command =
+    image && !mentionsPin(text)
+      ? former.text.replace(`--pull=never sha256:${image.id}`, image.reference)
+      : former.text;
   if (sortedWords(command) !== sortedWords(start.text)) return text;
   const entries = file.entries.map((entry) => (entry === start ? { ...entry, text: command } : entry));
   return serializeUnitFile({ ...file, entries });

@@ -48,6 +48,8 @@ test("a changed image takes one line, beside any other change", async ({ write, 
     await run(7, "apply shop --dry-run"),
     /will restart.*\n {4}image: \S+web:1 \(\w{12}\) -> \S+web:1 \(\w{12}\)\nProject shop/,
   );
+  write(shop("image: example.test/web:3"));
+  assert.match(await run(7, "apply shop --dry-run"), /web:3 \(\w{12}\)\nProject shop/);
   write(shop("image: example.test/web:2, user: www"));
   const plan = await run(7, "apply shop --dry-run");
   assert.match(plan, "-> example.test/web:2 (");

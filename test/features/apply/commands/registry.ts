@@ -7,7 +7,9 @@ const hashOf = (text: string): string => createHash("sha256").update(text).diges
 
 function generate({ name, text }: QuadletFile) {
   const image = /^Image=(.*)/m.exec(text)?.[1];
-  const start = image ? `/usr/bin/podman run --rm --cgroups=split -d ${image}` : `/bin/run ${name}`;
+  // Podman's generator writes some options in a random order.
+  const options = image?.endsWith(":3") ? "--cgroups=split --rm" : "--rm --cgroups=split";
+  const start = image ? `/usr/bin/podman run ${options} -d ${image}` : `/bin/run ${name}`;
   const made = `${text.replace(/^\[(Container|Network|Volume)\]/m, "[X-$1]")}[Service]\nExecStart=${start}\n`;
   return { source: name, ...unitOfGenerated(name, { name: serviceOf(name), text: made }, "/generated") };
 }
