@@ -31,9 +31,10 @@ test.after.each(() => {
 });
 test.after(() => rmSync(state, { recursive: true }));
 
+const [functions] = engineFile().text.split("# --- Tasks");
+
 /** Returns the addresses that DRBD is given. */
 function connect(side, prefix = "", peer = `192.0.2.${2 - side}`) {
-  const [functions] = engineFile().text.split("# --- Tasks");
   const script = `${functions}
     timeout() { shift 3; "$@"; }; wg() { cat >/dev/null; }; drbdsetup() { echo "$3 $4"; }
     state=${state} number=0 copy=${side + 1} resource=r discards=no link=
@@ -81,5 +82,22 @@ test("the tunnel's packets fit the route to the peer", () => {
   assert.is(mtuAfter("ip address add 2001:db8::1/64 dev lan nodad", "2001:db8::2"), 1200);
   assert.is(mtuAfter("ip route add 192.0.2.2 dev lan mtu lock 1100"), 1040);
 });
+
+for (const [family, prefix, endpoint] of [
+  ["IPv4", "192.0.2.", "ipv4:192.0.2.2:17800"],
+  ["IPv6", "2001:db8::", "ipv6:[2001:db8::2]:17800"],
+])
+  test(`a blocked link admits no ${family} connection of its volume until the next connect`, () => {
+    for (const side of [0, 1]) on(side, `ip address add 2001:db8::${side + 1}/64 dev lan nodad`);
+    const answers = (side, port) =>
+      /refused/.test(
+        on(side, `LC_ALL=C timeout 3 bash -c ': </dev/tcp/${prefix}${2 - side}/${port}' 2>&1 || :`),
+      );
+    const probe = () => [answers(0, 17800), answers(1, 17800), answers(0, 17801)];
+    on(0, `${functions}\nstate=${state}; echo 'own ${endpoint} no' >$state/link; block_link && block_link`);
+    assert.equal(probe(), [false, false, true]);
+    connect(0);
+    assert.equal(probe(), [true, true, true]);
+  });
 
 test.run();

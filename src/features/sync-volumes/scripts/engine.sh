@@ -438,7 +438,7 @@ create_resource() {
 }
 
 remove_resource() {
-  disconnect && remove_tunnel && attempt "take the DRBD resource down" drbdsetup down "$resource" && close_loops || return
+  disconnect && unblock_link && remove_tunnel && attempt "take the DRBD resource down" drbdsetup down "$resource" && close_loops || return
   rm -f "$run/names/"{"$resource","minor-$minor"} "$state/"{up,loop,link,outcome,abandoned}
   observe
 }
@@ -515,7 +515,30 @@ END
 
 remove_tunnel() { [ ! -e "/sys/class/net/flsync$number" ] || attempt "remove flsync$number" ip link delete "flsync$number"; }
 
+change_block() { # add|delete ENDPOINT
+  local address=${2#*:} end
+  address=${address%:*}
+  for end in sport dport; do
+    attempt "$1 a routing rule" ip "-${2:3:1}" rule "$1" to "${address//[][]/}" ipproto 6 "$end" "${2##*:}" prohibit || return
+  done
+}
+
+# Prevents a reconnection while DRBD accepts no commands.
+block_link() {
+  local peer
+  load "$state/link" _ peer _
+  # Two handlers may run at once.
+  ! ln -sT "$peer" "$state/blocked" 2>/dev/null || change_block add "$peer"
+}
+
+unblock_link() {
+  local peer
+  [ -L "$state/blocked" ] || return 0
+  peer=$(readlink "$state/blocked") && rm "$state/blocked" && change_block delete "$peer"
+}
+
 connect() {
+  unblock_link || return
   local port=$((17800 + number)) own=${order[address]} peer=${order[peer]} side=0 pair="$copy ${order[peer_copy]}" outer
   [[ $copy < ${order[peer_copy]} ]] || side=1 pair="${order[peer_copy]} $copy"
   if [[ $peer != @(*:*|+([0-9.])) ]]; then
@@ -562,7 +585,7 @@ drop_unwanted_connection() {
   load "$state/link" _ _ discarded linked || return 0
   if [ "$linked" != "$link" ]; then disconnect && remove_tunnel && rm "$state/link"
   elif is_connected; then return 0
-  elif ! may_connect || [ "$discarded" != "$discards" ]; then disconnect; fi
+  elif ! may_connect || [ "$discarded" != "$discards" ] || [ -L "$state/blocked" ]; then disconnect; fi
 }
 
 # --- Tasks: whatever waits for the volume's I/O runs without the lock, because only a later order can resume that I/O.
@@ -889,7 +912,7 @@ fence_peer() {
   ! may_write_alone || exit 7
   is_suspended || exit 1
   # See may_connect. A resize that was under way blocks the disconnection.
-  (context=disconnect && { disconnect || is_resumed || remove_tunnel; }) &
+  (context=disconnect && { limit=2 disconnect || is_resumed || { block_link; disconnect; }; }) &
   # The disconnection makes DRBD call a second handler, which need not poll as well.
   exec 8>"$state/fence-lock"
   flock 8
