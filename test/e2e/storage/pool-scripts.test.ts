@@ -252,14 +252,29 @@ test("history thins out to hours and days", () => {
   const days = timesOf(20, 43_200, "2020-01-01");
   const hours = timesOf(48, 1_800, "2020-01-11");
   const minutes = timesOf(60, 30, "2020-01-12");
-  const names = [...days, ...hours, ...minutes].map((time, at) => `${`${at}`.padStart(12, "0")}_1_1_${time}_${at}x_m`);
+  const names = [...days, ...hours, ...minutes].map(
+    (time, at) => `${`${at}`.padStart(12, "0")}_1_1_${time}_${at}x_m`,
+  );
   on("standby", `mkdir ${COPIES}; cd ${COPIES}; mkdir ${names.join(" ")}`);
   on("home", "BACKUP_PINNED=0x btrfs-copy.sh save");
   const last = (count, times) => times.filter((_, at) => at % 2 === 1).slice(-count);
   assert.equal(
-    snapshots("standby").slice(0, -1).map((name) => name.split("_")[3]),
+    snapshots("standby")
+      .slice(0, -1)
+      .map((name) => name.split("_")[3]),
     [days[0], ...last(6, days), ...last(24, hours), ...last(9, minutes.slice(0, 40)), ...minutes.slice(-19)],
   );
+});
+
+test("while runs fail, a full pool gets back the blocks that several snapshots share", () => {
+  for (const script of [write("table", 40), "echo 2 >file"]) {
+    change(script);
+    save();
+  }
+  change(write("table", 40));
+  on("home", `fallocate -l ${freeMib("home") - 15}M ${POOL}/other`);
+  assert.match(attempt("home", "BACKUP_COPY= btrfs-copy.sh save").stderr, "backup-no-machine");
+  change(write("new", 30));
 });
 
 test.run();

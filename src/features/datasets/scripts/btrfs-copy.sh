@@ -264,10 +264,15 @@ release_space() {
   make_room 20
   name=$(list_names | tail -n 1)
   [ -n "$name" ] && is_short_of 10 || return 0
-  retained=$(btrfs filesystem du -s --raw "$copies/$name/data" | awk 'NR == 2 { print $2 }')
+  # Earlier snapshots remain if they share nearly all blocks with the last one, and du does not count shared blocks.
+  if [ "$(list_names)" = "$name" ]; then
+    retained=$(btrfs filesystem du -s --raw "$copies/$name/data" | awk 'NR == 2 { print $2 }')
+  else
+    retained=$(measure_subvolumes "$directory" | awk '$1 ~ /latest|history/ { sum += $2 } END { printf "%.0f", sum }') || return 0
+  fi
   ((retained > $(free_bytes))) || return 0
-  echo "the pool of $HOSTNAME is nearly full: deleting its last snapshot $name" >&2
-  forget "$name"
+  echo "the pool of $HOSTNAME is nearly full: deleting its snapshots up to the last one, $name" >&2
+  for name in $(list_names); do forget "$name"; done
   reclaim
 }
 
