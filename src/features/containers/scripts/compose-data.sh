@@ -43,8 +43,9 @@ expect_imported() {
 
 # owner_in IMAGE [USER] prints the numeric owner for a user of the image, by default for its own.
 owner_in() (
+  user=${2:-}
   fetch "$1"
-  user=${2:-$(podman image inspect --format '{{.Config.User}}' "$1")}
+  user=${user:-$(podman image inspect --format '{{.Config.User}}' "$1")}
   case $user in *[!0-9:]*) ;; *) echo "${user:-0}"; exit ;; esac
   root=$(podman image mount "$1")
   trap 'podman image unmount "$1" >/dev/null' EXIT

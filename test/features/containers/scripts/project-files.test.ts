@@ -52,7 +52,6 @@ function convert(deployed = new Map<string, string>()) {
 }
 
 const standIns = `dataset_of() { echo ${dataset}; }
-fetch() { :; }
 sync() { :; }
 chown() { [ "$(id -u)" != 0 ] || command chown "$@"; }
 podman() { case $* in *User*) cat ${top}/image/user ;; *Volumes*) echo /volume ;; "image mount"*) echo ${top}/image ;; esac; }
@@ -73,6 +72,7 @@ function start(service: string) {
   for (const listing of listings) writeArchive(listing, `${top}/units/${listing.name}`);
   const text = units
     .get(`shop-${service}.service`)!
+    .replaceAll("--image=", "--image=sha256:")
     .replaceAll(quadletDirectory, `${top}/units`)
     .replaceAll("%t/flotilla-compose/%N", runtime)
     .replaceAll("/var/lib/flotilla-compose/shop", dataset);
