@@ -34,15 +34,31 @@ recall_addresses() {
   done >"$RUNTIME_DIRECTORY/@addresses"
 }
 
+# addresses_in_dns CONTAINER COUNT FILE... reads the files of Podman's DNS server, which is much faster than starting Podman. Their
+# lines are "ID IPV4 IPV6 NAME,ALIAS...". It prints nothing and fails, unless they have one address for each of COUNT networks.
+addresses_in_dns() {
+  container=$1 count=$2
+  shift 2
+  awk -F '[ ]' -v name="$container," -v count="$count" '
+    index($4 ",", name) == 1 && $2 ~ /^[0-9.]+$/ {
+      network = FILENAME; sub(/.*\//, "", network); sub(/%int$/, "", network)
+      lines = lines network " " $2 "\n"; count--
+    }
+    END { if (count != 0 || lines == "") exit 1; printf "%s", lines }' "$@"
+}
+
 # note_addresses CONTAINER, unless it has exited already.
 note_addresses() {
   stop_with_unit "$1"
+  found=$RUNTIME_DIRECTORY/@found
   # shellcheck disable=SC2016 # a Go template
-  podman container inspect --format '{{range $name, $one := .NetworkSettings.Networks}}{{println $name $one.IPAddress}}{{end}}' "$1" 2>/dev/null |
-    while read -r network address; do
-      notes=${RUNTIME_DIRECTORY%/*}/@$network
-      [ -z "$address" ] || [ ! -d "$notes" ] || echo "$address 3" >"$notes/${RUNTIME_DIRECTORY##*/}"
-    done
+  addresses_in_dns "$1" "$(wc -l <"$RUNTIME_DIRECTORY/@addresses")" /run/containers/networks/aardvark-dns/* >"$found" 2>/dev/null ||
+    podman container inspect --format '{{range $name, $one := .NetworkSettings.Networks}}{{println $name $one.IPAddress}}{{end}}' "$1" >"$found" 2>/dev/null ||
+    return 0
+  while read -r network address; do
+    notes=${RUNTIME_DIRECTORY%/*}/@$network
+    [ -z "$address" ] || [ ! -d "$notes" ] || echo "$address 3" >"$notes/${RUNTIME_DIRECTORY##*/}"
+  done <"$found"
 }
 
 directory() {
@@ -87,7 +103,7 @@ enter() {
 
 fetch() {
   # The cluster has installed a pinned image durably.
-  case $1 in sha256:*) return ;; esac
+  case $1 in sha256:*) return 0 ;; esac
   recover_pulls
   podman image exists "$1" || durable_pull "$1" ${IMAGE_PLATFORM:+"--platform=$IMAGE_PLATFORM"} >/dev/null
 }

@@ -15,7 +15,7 @@ working_directory() {
   # shellcheck disable=SC2016 # a Go template
   mounts=$(printf '%s\n' /dev /proc /sys "$@" && podman image inspect --format '{{range $path, $_ := .Config.Volumes}}{{println $path}}{{end}}' "$image")
   while IFS= read -r mounted; do
-    case $wanted/ in "$(in_image "$root" "$mounted")"/*) return ;; esac
+    case $wanted/ in "$(in_image "$root" "$mounted")"/*) return 0 ;; esac
   done <<EOF
 $mounts
 EOF

@@ -124,6 +124,16 @@ test("a missing working directory gets a volume, but never within another mount"
     assert.is(optionFor(...paths), "0", paths.join());
 });
 
+test("the files of the DNS server count only if they have every network of a container", () => {
+  write(`${top}/dns`, {
+    front: "10.89.0.1\nab 10.89.0.2  web,www\ncd 10.89.0.3  web2,web\n",
+    "back%int": "10.89.1.1\nab 10.89.1.2 fd00::2 web\n",
+  });
+  const read = (count: string) =>
+    call("addresses_in_dns", "web", count, `${top}/dns/front`, `${top}/dns/back%int`);
+  assert.equal(["2", "3"].map(read), ["0 front 10.89.0.2\nback 10.89.1.2", "1"]);
+});
+
 test("a container asks for its former address, but not for ever", () => {
   mkdirSync(`${top}/run/@back`);
   const recall = (): string =>
