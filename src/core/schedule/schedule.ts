@@ -247,8 +247,7 @@ export function machinesOfRivals(view: View, units: readonly string[]): Readonly
     .flatMap((unit) => catalog.get(unit)?.claims.flatMap(catalog.claimants) ?? [])
     .filter((unit) => !units.includes(unit));
   const hasData = (unit: string): boolean =>
-    (catalog.get(unit)?.flotilla.data ?? firstAnswer((hooks) => hooks.dataMachine?.(view, unit))) !==
-    undefined;
+    firstAnswer((hooks) => hooks.dataMachine?.(view, unit)) !== undefined;
   const groups = [...new Set(rivals.map(catalog.group))].filter((group) => group.some(hasData));
   return new Set(
     groups.flatMap((group) => [...scoresOf(view, group)].flatMap(([id, score]) => (score > 0 ? id : []))),

@@ -89,6 +89,7 @@ export const hooks: DecisionHooks = {
       .filter(({ unit, volume }) => volume && homeOf(view.state, unit) === machine)
       .flatMap((use) => whyNotOn(view, use, machine) ?? [])[0];
   },
+  dataMachine: (view, unit) => useOf(view, unit)?.volume?.primary.machine,
   scoreMachines: (view, [member = ""], scores) => {
     for (const { unit, volume } of usesInGroup(view, member)) {
       if (volume?.secondary) scores.set(volume.secondary.machine, 3);
