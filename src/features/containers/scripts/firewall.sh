@@ -27,17 +27,25 @@ list_networks() {
   podman network ls --filter driver=bridge --format '{{.Name}} {{.NetworkInterface}} {{.Internal}}{{range .Subnets}} {{.Subnet}}{{end}}'
 }
 
-# Prints "ID NETWORK ADDRESS PORT:TARGET/PROTOCOL..." for each network of each container of the cluster.
+# Prints "ID NETWORK ADDRESS PORT:TARGET/PROTOCOL..." for each network of each of these containers.
+inspect_containers() {
+  # shellcheck disable=SC2016 # a Go template
+  podman container inspect --format '{{$all := .}}{{range $name, $one := .NetworkSettings.Networks}}{{if $one.IPAddress}}
+    {{- $all.ID}} {{$name}} {{$one.IPAddress}}
+    {{- range $target, $hosts := $all.NetworkSettings.Ports}}{{range $hosts}} {{.HostPort}}:{{$target}}{{end}}{{end}}
+    {{- println}}{{end}}{{end}}' "$@"
+}
+
+# Inspects the containers of the cluster. Every start and stop causes a repair, so one call serves all, unless one has gone meanwhile.
 list_containers() {
-  local id unit
-  podman ps --all --format '{{.ID}} {{index .Labels "PODMAN_SYSTEMD_UNIT"}}' | while read -r id unit; do
-    [[ -n $unit && -d @FILES@/$unit ]] || continue
-    # shellcheck disable=SC2016 # a Go template
-    podman container inspect --format '{{$all := .}}{{range $name, $one := .NetworkSettings.Networks}}{{if $one.IPAddress}}
-      {{- $all.ID}} {{$name}} {{$one.IPAddress}}
-      {{- range $target, $hosts := $all.NetworkSettings.Ports}}{{range $hosts}} {{.HostPort}}:{{$target}}{{end}}{{end}}
-      {{- println}}{{end}}{{end}}' "$id" || ! podman container exists "$id" || exit
-  done
+  local listed id unit ids=()
+  listed=$(podman ps --all --format '{{.ID}} {{index .Labels "PODMAN_SYSTEMD_UNIT"}}') || return
+  while read -r id unit; do
+    if [[ -n $unit && -d @FILES@/$unit ]]; then ids+=("$id"); fi
+  done <<<"$listed"
+  [ ${#ids[@]} -gt 0 ] || return 0
+  listed=$(inspect_containers "${ids[@]}" 2>/dev/null) && echo "$listed" && return
+  for id in "${ids[@]}"; do inspect_containers "$id" || ! podman container exists "$id" || return; done
 }
 
 # Nothing for an internal network, for which Podman has no rules.
