@@ -63,18 +63,21 @@ data_file() {
   record=$(dataset_of "$1")/shipped-$(digest_of "$1") found=$(checksum "$1") wanted=$(checksum "$3")
   # The container may have a file of any usual temporary name.
   temporary=$record.file
+  # A running container may replace a parent with a link.
+  relative=./${1##*/}
   # A file of unknown origin may be newer than the project's.
   if [ -e "$record" ]; then former=$(cat "$record"); elif [ -n "$(known_versions "$1")" ]; then former=-; else former=$wanted; fi
   if [ -z "$found" ]; then
     if [ -n "${writable:-}" ]; then owner=$(stat -c %u:%g .); else owner=$(owner_in "${2#--image=}" "${5:-}"); fi
     install -m "$4" "$3" "$temporary"
     chown "$owner" "$temporary"
-    durable_rename "$temporary" "$1"
+    durable_rename "$temporary" "$relative"
   elif [ -f "$3" ] && [ "$wanted" != "$former" ] && [ "$wanted" != "$found" ] &&
     { { [ ! -s "$1" ] && [ -e "$record" ]; } || is_outdated "$1" "$former" "$wanted" "$found"; }; then
-    cp -p --attributes-only "$1" "$temporary"
+    open_file "$1"
+    cp -p --attributes-only /proc/self/fd/6 "$temporary"
     cat "$3" >"$temporary"
-    durable_rename "$temporary" "$1"
+    durable_rename "$temporary" "$relative"
   fi
   if is_unowned "$1"; then
     owner=$(owner_in "${2#--image=}" "${5:-}")

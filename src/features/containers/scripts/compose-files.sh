@@ -58,7 +58,8 @@ is_unowned() { [ -z "${writable:-}" ] && [ -e "$(marker_of unowned "$1")" ]; }
 
 # adopt COPY OWNER
 adopt() {
-  chown -hR --from=0:0 "$2" "$1"
+  open_file "$1"
+  if [ -d /proc/self/fd/6 ]; then chown -hR --from=0:0 "$2" /proc/self/fd/6/.; else chown --from=0:0 "$2" /proc/self/fd/6; fi
   rm "$(marker_of unowned "$1")"
 }
 
@@ -96,30 +97,38 @@ volume_owner() (
 # own_file PATH --image=IMAGE USER [LATER] gives a file of root to USER, or with - to the image's user. If that is root, who can read
 # it anyway, it goes to the user to which the container switches later.
 own_file() {
-  [ "$(stat -c %u "$1")" = 0 ] || return 0
+  [ "$(stat -Lc %u "$1")" = 0 ] || return 0
   cache=$RUNTIME_DIRECTORY/@owner
   if [ ! -s "$cache" ]; then
     owner=$(owner_in "${2#--image=}" "${3#-}")
     [ "$3:${owner%:*}" != -:0 ] || owner=${4:-$(volume_owner "${2#--image=}")}
     echo "$owner" >"$cache"
   fi
-  chown -h "$(cat "$cache")" "$1"
+  chown "$(cat "$cache")" "$1"
+}
+
+# open_file COPY opens it as descriptor 6, which a running container cannot replace with a link.
+open_file() {
+  expect_no_link "$1"
+  [ -f "$1" ] || [ -d "$1" ] || fail "$1 is missing, or is a special file"
+  exec 6<"$1"
+  expect_opened 6 "$1"
 }
 
 # make_private takes the arguments of own_file, for a file in the dataset. An imported file keeps its owner and mode.
 make_private() {
   top=$(dataset_of "$1")
   if [ -L "$1" ] || grep -s . "$top/imported.sha256" | cut -c67- | grep -qxF "${1#"$top"/}"; then return; fi
-  expect_no_link "$1"
-  own_file "$@"
+  open_file "$1"
+  own_file /proc/self/fd/6 "$2" "$3" "${4:-}"
   marker=$(marker_of private "$1")
-  [ -e "$marker" ] || { chmod go= "$1" && printf '%s\n' "$1" >"$marker"; }
+  [ -e "$marker" ] || { chmod go= /proc/self/fd/6 && printf '%s\n' "$1" >"$marker"; }
 }
 
 # make_public COPY undoes that, when the project's file is no longer private.
 make_public() {
   marker=$(marker_of private "$1")
   [ -e "$marker" ] || return 0
-  [ -L "$1" ] || [ ! -e "$1" ] || { expect_no_link "$1" && chmod go+rX "$1"; }
+  [ -L "$1" ] || [ ! -e "$1" ] || { open_file "$1" && chmod go+rX /proc/self/fd/6; }
   rm "$marker"
 }

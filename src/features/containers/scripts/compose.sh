@@ -89,6 +89,11 @@ expect_no_link() {
   [ "$(realpath -m "$1")" = "$(realpath "$top")${1#"$top"}" ] || fail "$1 is behind a symbolic link"
 }
 
+# expect_opened DESCRIPTOR PATH. A running container can also do that after expect_no_link, which must have been called.
+expect_opened() {
+  [ "$(readlink "/proc/self/fd/$1")" = "$(realpath "$top")${2#"$top"}" ] || fail "$2 is behind a symbolic link"
+}
+
 # Changes to a directory of the dataset, and locks it.
 enter() {
   top=$(dataset_of "$1")
@@ -98,6 +103,7 @@ enter() {
   mkdir -p "$1"
   cd "$1"
   exec 9<.
+  expect_opened 9 "$1"
   flock 9
 }
 

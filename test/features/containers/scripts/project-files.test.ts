@@ -54,7 +54,7 @@ function convert(deployed = new Map<string, string>()) {
 const standIns = `dataset_of() { echo ${dataset}; }
 sync() { :; }
 chown() { [ "$(id -u)" != 0 ] || command chown "$@"; }
-podman() { case $* in *User*) cat ${top}/image/user ;; *Volumes*) echo /volume ;; "image mount"*) echo ${top}/image ;; esac; }
+podman() { [ ! -e ${top}/meanwhile ] || sh ${top}/meanwhile; case $* in *User*) cat ${top}/image/user ;; *Volumes*) echo /volume ;; "image mount"*) echo ${top}/image ;; esac; }
 `;
 test.before.each(() =>
   write({ user: "", "etc/passwd": `app:x:${user}:${user}::/:\n` }, 0o644, `${top}/image`),
@@ -191,6 +191,19 @@ test("a file in the dataset follows a change of its mode", () => {
     );
   }
 });
+
+for (const isNew of [true, false])
+  test(`a link that appears while ${isNew ? "a new" : "an existing"} private file is prepared is not followed`, () => {
+    define({ app: "user: app, volumes: [./d/sub/k:/k]", other: "volumes: [./d:/d]" });
+    write({ "d/sub/k": "key" }, 0o600);
+    const parent = `${dataset}/directories/d/sub`;
+    if (!isNew) write({ k: "key" }, 0o644, parent);
+    const meanwhile = `[ -L ${parent} ] || { mv ${parent} ${parent}.old; ln -s ${top}/host ${parent}; }`;
+    write({ "host/k": "host", meanwhile }, 0o644, top);
+    if (isNew) assert.throws(() => start("app"), /symbolic link/);
+    else start("app");
+    assert.equal([read(`${top}/host/k`), access(`${top}/host/k`)], ["host", `${process.getuid!()} 644`]);
+  });
 
 test("a private file that two users share stays readable for both", () => {
   define({ a: "user: app, volumes: [./k:/k]", b: "user: other, volumes: [./k:/k:ro]" });
