@@ -139,6 +139,22 @@ test("nested subvolumes arrive as directories, and are not sent again", () => {
   assert.is(on("home", `ls ${POOL}`), "");
 });
 
+test("files that appear while a nested subvolume is merged are replicated", () => {
+  change("btrfs subvolume create nested; ln -s old nested/link");
+  save();
+  for (const script of ["mkdir directory; ln -s new link", "echo 1 >late"]) {
+    on("home", `cp() { (cd ${DATA}; ${script}); command cp "$@"; }; export -f cp; btrfs-copy.sh save`);
+    save();
+    expectReplicated();
+  }
+});
+
+test("the removal of an incomplete snapshot follows no link", () => {
+  on("standby", `mkdir -p ${COPIES}/.1 ${POOL}/other/1; ln -s ${POOL}/other ${COPIES}/.1/1`);
+  save();
+  assert.is(on("standby", `ls ${POOL}/other`), "1");
+});
+
 test("a replica leaves room for a neighbour, and resumes when it fits", () => {
   addNeighbour();
   save();

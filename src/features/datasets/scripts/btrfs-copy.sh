@@ -51,7 +51,8 @@ list_names() { # oldest first
 @SHARED_FUNCTIONS@
 remove() { # PATH. The leader may be deleting the same snapshot.
   local path
-  for path in "$1"/[0-9]*; do remove "$path"; done
+  # A stream can leave links beside its subvolume.
+  for path in "$1"/[0-9]*; do [ -L "$path" ] || remove "$path"; done
   {
     flock 8
     ! is_subvolume "$1/data" || btrfs subvolume delete "$1/data" >/dev/null
@@ -208,7 +209,11 @@ at_keeper() { # FUNCTION ARGUMENT... Runs the function as root on the standby.
     skip_login_output
 }
 
-latest_common() { comm -12 <(list_names) <(echo "$1") | tail -n 1; } # NAMES on the standby
+latest_common() { # NAMES on the standby
+  local name latest=
+  for name in $(comm -12 <(list_names) <(echo "$1")); do [ -e "$copies/$name/no-parent" ] || latest=$name; done
+  echo "$latest"
+}
 
 estimate() { # NAME PARENT. The bytes of a stream at most, without reading the data.
   btrfs -q send --no-data ${2:+-p "$copies/$2/data"} "$copies/$1/data" | btrfs receive --dump |
@@ -310,7 +315,7 @@ save() {
   exec 6>&-
   [[ -z $paused || -n ${BACKUP_FREQUENT:-} ]] || echo "$paused"
   note_snapshot "$name"
-  merge_nested "$copies/.$name"
+  [ ! -e "$copies/.$name/1" ] || { merge_nested "$copies/.$name"; note_inode_clashes "$copies/.$name"; }
   omit_devices "$copies/.$name"
   holds_data "$copies/.$name/data" || fail backup-empty "$directory is empty"
   transfer push "$name" "$theirs"

@@ -57,6 +57,15 @@ merge_nested() { # SNAPSHOT. Nested subvolumes become plain directories that sha
   done
 }
 
+# A merged file and one that the service creates meanwhile can get the same inode number and generation. btrfs send takes them for
+# one file, and cannot express a change of its type or link target. Such a snapshot is sound, but must not be a parent.
+note_inode_clashes() { # SNAPSHOT
+  local clashes
+  clashes=$(find "$1/data" "$directory/" -xdev -ignore_readdir_race -printf '%i %y%l\0' | sort -zu | cut -zd' ' -f1 | uniq -zd | wc -c) ||
+    clashes=unknown
+  [ "$clashes" = 0 ] || : >"$1/no-parent"
+}
+
 # The whiteouts of overlayfs have the numbers 0:0. They lead to no device, so the standby accepts them.
 is_device() { [[ ! -L $1 && (-b $1 || (-c $1 && $(stat -c %t:%T "$1") != 0:0)) ]]; }
 
