@@ -107,6 +107,16 @@ test("the standby refuses a stream with a device", () => {
   assert.is(on("standby", `find ${POOL} -type c`), "");
 });
 
+test("no device arrives if the login inherits all capabilities, also after a rename", () => {
+  save();
+  for (const script of ["mknod device c 1 3", "mv device device2"]) {
+    change(script);
+    assert.match(on("home", "setpriv --inh-caps=+mknod btrfs-copy.sh save 2>&1"), "is not replicated");
+    assert.is(on("standby", `find ${POOL} -type c`), "");
+    expectReplicated();
+  }
+});
+
 test("unusual files are replicated, changed and deleted", () => {
   save();
   change(`mkfifo fifo; touch ./-x $'new\\nline' $'\\xff*' "$(printf %0255d 0)" o257-7-0; ln -s /nowhere link; ln file hard

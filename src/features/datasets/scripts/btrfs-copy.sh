@@ -76,7 +76,7 @@ alias_parent() { # PARENT DIRECTORY
 }
 
 receive() { # NAME [PARENT]. The status is 96 for a device file, 97 without room, and 98 if only a full transfer can succeed.
-  local errors status=0 alias=$copies/.0-parent parent gate=(cat)
+  local errors status=0 alias=$copies/.0-parent parent gate=(cat) drop=(--bounding-set=-mknod)
   begin "$1"
   # Release 0.6.0 does not name the parent, which is one of the last two snapshots.
   parent=${2:-$(list_names | tail -n 2 | sed -n 1p)}
@@ -84,8 +84,11 @@ receive() { # NAME [PARENT]. The status is 96 for a device file, 97 without room
   make_room 20 "$parent"
   [ -z "${2:-}" ] || [ -d "$copies/$2/data" ] || return 98
   [ -z "${2:-}" ] || alias_parent "$2" "$alias"
+  # In a system container, root may also inherit the capability. Earlier releases let devices through there, and those snapshots
+  # must still be restored.
+  [ -n "${is_restore:-}" ] || drop+=(--inh-caps=-mknod)
   # The stream comes from another machine: it must not write outside this directory, nor to a device that it creates.
-  errors=$({ "${gate[@]}" | flock "$copies/.$1" setpriv --bounding-set=-mknod btrfs -q receive --chroot -e "$copies/.$1"; } 2>&1) ||
+  errors=$({ "${gate[@]}" | flock "$copies/.$1" setpriv "${drop[@]}" btrfs -q receive --chroot -e "$copies/.$1"; } 2>&1) ||
     status=$?
   remove "$alias"
   if [ $status = 0 ]; then
