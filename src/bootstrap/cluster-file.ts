@@ -177,7 +177,10 @@ const failoverDelayMs = z
 const poolInterval = z
   .union([z.string(), z.number()])
   .transform((value) => (parseTimeSpan(String(value)) ?? 0) / 1000)
-  .refine((seconds) => Number.isInteger(seconds) && seconds >= 1 && seconds <= 60, 'must be 1 to 60 whole seconds, such as "10s"')
+  .refine(
+    (seconds) => Number.isInteger(seconds) && seconds >= 1 && seconds <= 60,
+    'must be 1 to 60 whole seconds, such as "10s"',
+  )
   .transform((seconds) => `${seconds}s`);
 
 const schema = z

@@ -92,7 +92,7 @@ async function askCluster(run: Run, { members, credentials }: Assembling): Promi
         machines,
         lease,
         storage: run.file.storage && (await readDefaultStorage(client)),
-poolInterval: run.file.pool_interval && (await readPoolInterval(client)),
+        poolInterval: run.file.pool_interval && (await readPoolInterval(client)),
         pullPolicy: run.file.pull_policy && (await readPullPolicy(client)),
       };
     } catch {

@@ -146,7 +146,8 @@ export async function enrolMachines(run: Run, client: Client, sites: readonly Si
   });
   await setDefault(run, "pool_interval", run.file.pool_interval, {
     read: () => readPoolInterval(client),
-    write: (seconds) => client.call("POST /v1/pool-interval", { body: { intervalMs: Number.parseInt(seconds, 10) * 1000 } }),
+    write: (seconds) =>
+      client.call("POST /v1/pool-interval", { body: { intervalMs: Number.parseInt(seconds, 10) * 1000 } }),
   });
   const seen = sites.map(({ machine, facts }) => ({ id: facts.machineId, address: machine.address }));
   const view = { machines, members: (await client.call("GET /v1/members")).members };

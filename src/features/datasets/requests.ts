@@ -295,7 +295,8 @@ async function chooseDataStorage(
         : former && former.directory !== paths.directory
           ? `the data move from ${former.directory} to ${paths.directory}, and are mounted at their declared paths`
           : undefined;
-    const poolIntervalMs = method === "btrfs" && isInPool(paths) ? (view.state.poolIntervalMs ?? undefined) : undefined;
+    const poolIntervalMs =
+      method === "btrfs" && isInPool(paths) ? (view.state.poolIntervalMs ?? undefined) : undefined;
     chosen.set(name, { paths, standby: method, poolIntervalMs, warning });
   }
   return chosen;

@@ -24,7 +24,8 @@ const home = await cluster.home(SERVICE);
 const standby = await nextCopy(cluster, SERVICE);
 
 const shell = async (machine, script) => (await machine.exec("sh", "-ec", script)).trim();
-const versionsOn = async (machine) => (await shell(machine, `grep -hc . ${COPIES}/[0-9]*/data${FILE} || true`)).split("\n");
+const versionsOn = async (machine) =>
+  (await shell(machine, `grep -hc . ${COPIES}/[0-9]*/data${FILE} || true`)).split("\n");
 const listed = async () =>
   JSON.parse(await cluster.expect("backup", "list", SERVICE, "--json")).snapshots.map(({ id }) => id);
 
@@ -48,14 +49,23 @@ test("unchanged data count as copied, without a snapshot or a line in the journa
 test("after a failover, earlier snapshots are listed and restored from any machine", async () => {
   const earlier = await listed();
   await home.vanish();
-  await waitUntil(90_000, "the service fails over", async () => (await cluster.home(SERVICE).catch(() => home)) === standby);
+  await waitUntil(
+    90_000,
+    "the service fails over",
+    async () => (await cluster.home(SERVICE).catch(() => home)) === standby,
+  );
   await nextCopy(cluster, SERVICE, 90_000);
   assert.equal((await listed()).slice(0, earlier.length), earlier);
   await cluster.expect("backup", "verify", SERVICE, "--snapshot", earlier[1]);
 
-  await shell(standby, `btrfs subvolume delete ${COPIES}/*_${earlier[0]}_*/data; rmdir ${COPIES}/*_${earlier[0]}_*`);
+  await shell(
+    standby,
+    `btrfs subvolume delete ${COPIES}/*_${earlier[0]}_*/data; rmdir ${COPIES}/*_${earlier[0]}_*`,
+  );
   await home.boot();
-  await waitUntil(90_000, "the former machine is searched", async () => (await listed().catch(() => [])).includes(earlier[0]));
+  await waitUntil(90_000, "the former machine is searched", async () =>
+    (await listed().catch(() => [])).includes(earlier[0]),
+  );
   await cluster.expect("backup", "restore", SERVICE, "--snapshot", earlier[0], "--yes");
   assert.is(await shell(standby, `cat ${FILE}`), "started");
   assert.is((await versionsOn(await nextCopy(cluster, SERVICE))).at(-1), "1");

@@ -11,11 +11,15 @@ const BATCH_MS = 5_000;
 const LOSS_LIMIT_MS_MIN = 120_000;
 
 /** The run, if its record can wait because it only advances a time. */
-export function asRoutineRun(view: View, { unit, by, machine, startedAt }: BackupSucceeded): RoutineRun | undefined {
+export function asRoutineRun(
+  view: View,
+  { unit, by, machine, startedAt }: BackupSucceeded,
+): RoutineRun | undefined {
   const { backups, newestData, poolIntervalMs } = view.state;
   const [last, copy] = [backups.get(unit), newestData.get(unit)?.copy];
   const isFrequent = poolIntervalMs !== null && view.catalog.get(by)?.flotilla.backup?.isFrequent;
-  const isSteady = last?.machine === machine && last.at !== null && !last.isLate && last.failingSince === undefined;
+  const isSteady =
+    last?.machine === machine && last.at !== null && !last.isLate && last.failingSince === undefined;
   return copy && isFrequent && isSteady && maxDataLossMs(view, unit) >= LOSS_LIMIT_MS_MIN
     ? { unit, by, machine, startedAt, number: copy.number }
     : undefined;

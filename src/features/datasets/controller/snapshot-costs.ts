@@ -53,7 +53,9 @@ export function followSnapshotCosts(leader: Leader): SnapshotCosts {
       const [source, last] = [sourceOf(unit), readings.get(unit)];
       if (!source || source.savedAt === last?.savedAt) return {};
       const { isFrequent } = view.catalog.get(source.by)?.flotilla.backup ?? {};
-      const againMs = last ? last.readMs + (isFrequent ? FREQUENT_INTERVAL_MS : INTERVAL_MS) - clock.now() : 0;
+      const againMs = last
+        ? last.readMs + (isFrequent ? FREQUENT_INTERVAL_MS : INTERVAL_MS) - clock.now()
+        : 0;
       return againMs > 0 ? { againMs } : { task: source };
     },
     perform: async (unit, source) => {

@@ -160,7 +160,7 @@ function readDeclaration(ctx: OptionContext, isReplicated: boolean): DataOptions
       : {
           standby,
           intervalMs: intervalMs ?? DEFAULT_INTERVAL_MS,
-...(intervalMs !== undefined && { hasOwnInterval: true }),
+          ...(intervalMs !== undefined && { hasOwnInterval: true }),
           archiveMs: backup && standby ? (archiveMs ?? ARCHIVE_MS) : undefined,
         }),
     keep: readKeep(ctx) ?? defaultKeep,

@@ -127,7 +127,7 @@ const dataOptions: readonly FlotillaOption[] = [
     example: "DataInterval=30s",
     meaning:
       "The time between snapshots, at least 1s. Default: 1min, or pool_interval of the cluster file for a standby in the pool. " +
-"MaxDataLoss= defaults to 5min; with this option, to five intervals, and at least 1min.",
+      "MaxDataLoss= defaults to 5min; with this option, to five intervals, and at least 1min.",
   },
   {
     name: "DataBackupInterval",

@@ -33,7 +33,12 @@ declare module "../../../core/cluster/units.ts" {
 }
 
 export const hooks: StateHooks = {
-  initial: () => ({ backups: new Map(), newestData: new Map(), pinnedSnapshots: new Map(), poolIntervalMs: null }),
+  initial: () => ({
+    backups: new Map(),
+    newestData: new Map(),
+    pinnedSnapshots: new Map(),
+    poolIntervalMs: null,
+  }),
   commands,
   wording: datasetWording,
   formatOf: (command) =>
