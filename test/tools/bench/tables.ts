@@ -109,6 +109,16 @@ export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
       spread(`${size} in the pool`),
     ]),
   ],
+  "bench dataset-replication": ({ median }) => [
+    HEADER,
+    ...[
+      "ten idle datasets: CPU of the source",
+      "one small change: CPU of the source",
+      "one small change: CPU of the standby",
+      "ten changing datasets: journal lines a minute",
+      "ten idle datasets: Raft entries a minute",
+    ].map((name) => [name, median(name)]),
+  ],
   "bench dataset-sync --runs 2": ({ median, spread }) => [
     ["Size", "Failover", "Stall without the secondary"],
     ...["1 GB", "20 GB"].map((size) => [
