@@ -71,4 +71,16 @@ test("after a failover, earlier snapshots are listed and restored from any machi
   assert.is((await versionsOn(await nextCopy(cluster, SERVICE))).at(-1), "1");
 });
 
+test("an orderly reboot soon after a move takes the last write to another machine", async () => {
+  await cluster.expect("move", SERVICE);
+  const machine = await cluster.home(SERVICE);
+  const target = await nextCopy(cluster, SERVICE);
+  await shell(machine, `echo last >${FILE}; systemd-run --on-active=0 systemctl reboot`);
+  await waitUntil(
+    60_000,
+    "the standby has taken over",
+    async () => (await shell(target, `cat ${FILE} || true`)) === "last",
+  );
+});
+
 test.run();

@@ -188,8 +188,8 @@ at_keeper() { # FUNCTION ARGUMENT... Runs the function as root on the standby.
   set_ssh_options
   # The service is down, and this key exchange takes 0.2 s longer than the others. The leader's connections do not use it either.
   [ "${BACKUP_STOPPED:-}" != yes ] || options+=(-o 'KexAlgorithms=-sntrup*')
-  # One login serves a whole run.
-  if [[ -n ${RUNTIME_DIRECTORY:-} && -S /run/$connection/ssh ]]; then
+  # One login serves a whole run. A final run is not retried, so it avoids the kept login, which ends with a stop of this unit.
+  if [[ -n ${RUNTIME_DIRECTORY:-} && ${BACKUP_STOPPED:-} != yes && -S /run/$connection/ssh ]]; then
     options+=(-S "/run/$connection/ssh")
   elif [ -n "${RUNTIME_DIRECTORY:-}" ]; then
     options+=(-o ControlMaster=auto -o ControlPersist=5 -S "$RUNTIME_DIRECTORY/ssh")
