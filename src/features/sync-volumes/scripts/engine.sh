@@ -640,7 +640,7 @@ grow_volume() {
     # A resize waits for all pending writes, and meanwhile blocks the commands that end a suspension. If the peer has died, this
     # write waits instead.
     if is_connected; then
-      attempt "write to $mount_point" touch -c "$mount_point" && attempt "write to $mount_point" sync "$mount_point" || return
+      attempt "write to $mount_point" touch -c "$mount_point" && attempt "write to $mount_point" sync -d "$mount_point" || return
       observe
     fi
     if is_connected; then option=--assume-clean; else option=--assume-peer-has-space; fi
