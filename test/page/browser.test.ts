@@ -67,6 +67,7 @@ test("it shows a project with its copy, and its outage during a move", async () 
     link.authorizeReplication = async () => {};
     link.start = async (unit) => {
       if (unit !== backup) return start(unit);
+      become(unit, "activating");
       become(unit, "inactive", { startedAtMs: cluster.clock.wall(), isGood: true });
       return "done";
     };
