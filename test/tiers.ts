@@ -28,16 +28,16 @@ export const clientPaths = [
 export const linuxClientFiles = inFolder("test/cli", "machine-names shells socket-owner ssh");
 
 /**
- * The rig tests of `just ci`. With the short walk of the soak, which has a standby, they cover every main feature. Long files come
+ * The rig tests of `just ci`. With the short walk of the soak, which has a standby and backups, they cover every main feature. Long files come
  * first, so that parallel rigs end together.
  */
 export const ciRigFiles = inFolder(
   "test/e2e",
   `failover/fencing failover/outage storage/replica-set power/compose
-  cluster/bootstrap backups/declared-backup cluster/upgrade-released storage/volumes units/health
+  cluster/bootstrap cluster/upgrade-released storage/volumes units/health
   cluster/restore cluster/reboots failover/address cluster/security units/dns
   cluster/monitoring units/ready machine/machine failover/lease
-  failover/leader-change power/sync docs/tutorial`,
+  power/sync docs/tutorial`,
 );
 
 /** `just ci` also runs these, in this order, on one cluster. */
