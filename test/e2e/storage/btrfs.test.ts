@@ -81,7 +81,11 @@ test("only differences are sent, and old snapshots go", async () => {
   const before = await received();
   for (let run = 0; run < 3; run++) await expect("backup", "run", service);
   assert.ok((await received()) - before < 5e6);
-  assert.is((await snapshots()).length, 3);
+  const idsOn = async (machine) =>
+    (await shell(machine, `ls ${data}.copies | cut -d_ -f5`)).split("\n").filter(Boolean);
+  assert.is((await idsOn(keeper)).length, 3);
+  const reachable = new Set((await Promise.all(rig.machines.map(idsOn))).flat());
+  assert.equal((await snapshots()).map(({ id }) => id).sort(), [...reachable].sort());
   assert.is(await atHome(`ls -A ${data}.copies | wc -l`), "3");
 });
 
