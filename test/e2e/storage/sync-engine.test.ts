@@ -214,7 +214,7 @@ scenario("the copies also connect by IPv6 addresses, and by names", async () => 
   for (const machine of [m1, m2])
     await shell(
       machine,
-      `modprobe ipv6; read -r _ card _ < <(ip -o address show to ${machine.address})
+      `read -r _ card _ < <(ip -o address show to ${machine.address})
       ip address add ${ipv6(machine)}/64 dev "$card" nodad; echo '${hosts}' >>/etc/hosts`,
     );
   for (const addressOf of [ipv6, hostName]) {
