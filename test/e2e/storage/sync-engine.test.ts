@@ -330,6 +330,26 @@ scenario("a volume grows, also while alone, and its files have no holes", async 
   await swap();
 });
 
+scenario("a suspended primary whose resize hangs does not reconnect to a restarted peer", async () => {
+  // The resize must begin while a write is pending, and before DRBD notices the loss of the link.
+  const resize = "until [ -e /run/rig/cut ]; do sleep 0.1; done; sleep 0.2; drbdsetup resize 207";
+  await shell(m1, `systemd-run -q sh -c '${resize}'`);
+  m2.partition();
+  writeFileSync(`${m1.directory}/seen/cut`, "");
+  await m2.kill();
+  await shell(m1, "until ip rule | grep -q prohibit; do sleep 0.5; done");
+  const before = acksOf(m1).length;
+  await boot(m2);
+  await apply(m2);
+  await sleep(3000);
+  await expectReport(m2, { peer_disk: "unknown" });
+  assert.is(acksOf(m1).length, before);
+  commit({ mode: "alone" });
+  await mirror();
+  assert.not.match(await shell(m1, "ip rule"), "prohibit");
+  await swap();
+});
+
 scenario("a shutdown of the volume never reaches another file system at its path", async () => {
   await shell(m1, `mkdir -p /srv/other; mount --bind /srv/other ${MOUNT}`);
   commit({ primary: m2, secondary: m1, mode: "alone" });
