@@ -21,7 +21,6 @@ import {
 } from "./runtime.ts";
 import { warnOfRewrittenScalars } from "./scalars.ts";
 import { writeSettings } from "./settings.ts";
-import { writersAmong } from "./shared-files.ts";
 import { type Storage, writeStorage } from "./storage.ts";
 import { UnitWriter } from "./unit.ts";
 import { forms, type Value } from "./values.ts";
@@ -31,6 +30,7 @@ export interface Surroundings {
   readonly project: Project;
   readonly dependencies: readonly Dependency[];
   readonly mounts: ReadonlyMap<string, readonly Mount[]>;
+  readonly writers: readonly Mount[];
   /** The services that run outside the group, with their numbers of instances. */
   readonly replicas: ReadonlyMap<string, number>;
 }
@@ -53,7 +53,7 @@ export function replicasOf(service: Value): number | undefined {
 }
 
 export function convertService(around: Surroundings, name: string, service: Value): Container {
-  const { project, dependencies, mounts: allMounts } = around;
+  const { project, dependencies, writers, mounts: allMounts } = around;
   const replicas = around.replicas.get(name);
   const unit = new UnitWriter(project, `${project.name}-${name}`);
   const image = imageOf(project, name, service.check("service"));
@@ -90,7 +90,7 @@ export function convertService(around: Surroundings, name: string, service: Valu
   if (networks.length > 0 && unit.generation < 3) unit.run("ExecStartPre", "expect_dns");
   const isReplicated = replicas !== undefined;
   const storage = writeStorage(
-    { project, unit, name, service, image, writers: writersAmong(allMounts), allMounts, isReplicated },
+    { project, unit, name, service, image, writers, allMounts, isReplicated },
     mounts,
   );
   writeSettings(unit, service);

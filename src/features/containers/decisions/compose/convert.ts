@@ -83,16 +83,12 @@ export function convertProject(file: string, files: ProjectFiles, script: string
     project,
     mounts,
     dependencies: readDependencies(project),
-    replicas: new Map(
-      services.flatMap(([key, service]) => {
-        const count = replicasOf(service);
-        return count === undefined ? [] : [[key, count] as const];
-      }),
-    ),
+    writers: writersAmong(mounts),
+    replicas: replicaCountsOf(project),
   };
   const converted = services.map(([key, service]) => convertService(around, key, service));
   const dataMounts = converted.flatMap((one) => one.dataMounts);
-  warnOfNeedlessDataset(project, writersAmong(mounts), dataMounts);
+  warnOfNeedlessDataset(project, around.writers, dataMounts);
   // A service that is scaled to zero keeps its data, but gets no template, whose instances could start away from them.
   const containers = converted.filter(({ replicas, data }) => replicas !== 0 || !data);
   const builds = services.flatMap(([key, service]) => buildOf(project, key, service) ?? []);
@@ -144,6 +140,14 @@ export function convertProject(file: string, files: ProjectFiles, script: string
     findings: findings.list(),
   };
 }
+
+const replicaCountsOf = ({ services }: Project): Map<string, number> =>
+  new Map(
+    [...services].flatMap(([key, service]) => {
+      const count = replicasOf(service);
+      return count === undefined ? [] : [[key, count] as const];
+    }),
+  );
 
 /** Services of inactive profiles count too. Their mistakes are not reported. */
 function directoriesOf(project: Project): string[] {
