@@ -75,6 +75,9 @@ step("a move to a third machine keeps unsynced writes, and deletes the replaced 
 step("a copy whose files were deleted is reported, and a drain saves its data", async () => {
   const home = await untilWriting(site);
   await home.exec("sh", "-c", "rm -r /var/lib/flotilla-copies/*");
+  const { code, stdout } = await cluster.ctl(["ready"]);
+  assert.match(stdout, "has lost a copy of its volume");
+  assert.is.not(code, 0);
   await untilVolume("the report", ({ problem }) => /were deleted/.test(problem));
   assert.match((await cluster.ctl(["cluster", "status"])).stdout, "drain this machine");
   await cluster.expect("machine", "drain", home.name);

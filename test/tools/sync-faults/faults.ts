@@ -1,6 +1,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { currentCopies, SYNC_LIMIT_MS, type SyncCluster } from "../../e2e/fixtures/sync-cluster.ts";
-import { longestPauseMs, untilWriting, WRITER, WRITER_DATA } from "../../e2e/fixtures/sync-writer.ts";
+import {
+  longestPauseMs,
+  untilWriting,
+  WRITER,
+  WRITER_DATA,
+  writerUnit,
+} from "../../e2e/fixtures/sync-writer.ts";
 import type { Choice } from "../chaos/fault.ts";
 import { vanishTogether } from "../rig/machine.ts";
 import type { Machine } from "../rig/rig.ts";
@@ -99,6 +105,20 @@ async function loseAllAndOneForGood(scene: Scene): Promise<void> {
   await untilWriting(scene.site);
 }
 
+/** A resize waits for pending writes, so the loss of the peer at that moment could block it. */
+async function loseDuringGrowth(scene: Scene): Promise<void> {
+  const { site } = scene;
+  const mib = (await site.cluster.unit(WRITER))!.syncVolume!.bytes / 2 ** 20 + 64;
+  await site.cluster.expect("start", "--replace", "--no-block", writerUnit(site, `DataStandby=sync ${mib}M`));
+  await pause(scene, 1_500);
+  await lose(scene, scene.choice.among(["primary", "secondary", "secondary"]));
+  const home = await untilWriting(site);
+  // The file system's size does not include its log of 64 MiB.
+  const hasGrown = async (): Promise<boolean> =>
+    Number(await home.exec("stat", "-fc", "%b", WRITER_DATA)) / 256 >= mib - 65;
+  scene.afterwards(() => until(`the volume has ${mib} MiB`, hasGrown, SYNC_LIMIT_MS));
+}
+
 /** A fault that leaves a good copy waits for new writes. The walk then brings all machines back. */
 export const faults: Readonly<Record<string, (scene: Scene) => Promise<unknown>>> = {
   "primary-power": (scene) => loseOne(scene, "primary", true),
@@ -122,6 +142,7 @@ export const faults: Readonly<Record<string, (scene: Scene) => Promise<unknown>>
       'dd if=/dev/zero of="$0" bs=1M count=480 conv=fsync; rm "$0"',
       `${WRITER_DATA}/bulk`,
     ),
+  growth: loseDuringGrowth,
   "stale-copy": async (scene) => {
     await lose(scene, "secondary", false);
     await untilWriting(scene.site);
