@@ -34,7 +34,7 @@ export const linuxClientFiles = inFolder("test/cli", "machine-names shells socke
 export const ciRigFiles = inFolder(
   "test/e2e",
   `failover/fencing failover/outage storage/replica-set power/compose
-  cluster/bootstrap cluster/upgrade-released storage/volumes units/health
+  cluster/upgrade-released storage/volumes units/health
   cluster/restore cluster/reboots failover/address cluster/security units/dns
   cluster/monitoring units/ready machine/machine failover/lease
   power/sync docs/tutorial`,
