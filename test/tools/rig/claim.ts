@@ -8,8 +8,8 @@ import { isNetworkFree, subnetOf } from "./network.ts";
 
 const claims = `${rigHome}/claims`;
 
-/** Highest number: 198.18.250.0/24, and names of links stay within 15 characters. */
-const HIGHEST = 250;
+/** The tunnels of synchronous volumes begin at 198.18.232.0, and names of links stay within 15 characters. */
+const HIGHEST = 231;
 
 function holderOf(number: number): string | undefined {
   try {
