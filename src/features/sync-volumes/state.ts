@@ -2,6 +2,7 @@ import { type ApplyContext, decision, done, refused, request } from "../../core/
 import type { Wording } from "../../core/cluster/events.ts";
 import type { StateHooks } from "../../core/cluster/hooks.ts";
 import type { Answer, ClusterState } from "../../core/cluster/state.ts";
+import { supports } from "../../core/format.ts";
 import { formatSize } from "../../core/unit/values.ts";
 import { derivedNames } from "../datasets/options/data.ts";
 import { type DatasetPaths, grantConsent, locationOf } from "../datasets/state/dataset.ts";
@@ -68,6 +69,11 @@ interface Change {
   readonly paths?: DatasetPaths | undefined;
 }
 
+const placeOf = ({ machines }: ClusterState, { machine }: Copy): { machine: string; address: string } => ({
+  machine,
+  address: machines.get(machine)?.address ?? "",
+});
+
 const outdated = (name: string): Answer => refused("stale-decision", `the volume ${name} has changed`);
 
 /** Of two decisions about one epoch only the first takes effect, so two machines are never both allowed to write alone. */
@@ -82,8 +88,7 @@ function change(ctx: ApplyContext, { name, expected, volume, paths }: Change): A
     ctx.tell({ kind: "sync-volume", unit, machine, step, bytes: volume.bytes });
   if (volume.phase === "creating") return done();
 
-  const { machine } = volume.primary;
-  const address = state.machines.get(machine)?.address ?? "";
+  const { machine, address } = placeOf(state, volume.primary);
   const unused = { stay: 0, machine, address, isMarked: false, staleStay: null };
   const dataset = state.newestData.get(unit) ?? state.newestData.get(before?.unit ?? unit) ?? unused;
   if (before) state.newestData.delete(before.unit);
@@ -117,7 +122,10 @@ function acceptLoss(
     grantConsent(ctx, [unit]);
   }
   ctx.changes.units.add(unit);
-  ctx.tell({ kind: "data-loss-accepted", unit, latest: locationOf(dataset) });
+  // The copy that is kept may be on the machine where the service last ran.
+  const other = [before.primary, before.secondary].find((copy) => copy?.id !== volume?.primary.id);
+  const place = other && supports(ctx.state, "volume-disk-errors") && placeOf(ctx.state, other);
+  ctx.tell({ kind: "data-loss-accepted", unit, latest: locationOf({ ...dataset, ...place }) });
   return done();
 }
 

@@ -11,6 +11,7 @@ import { derivedUnitsFor } from "../../../src/features/datasets/scripts/derived-
 import { establish } from "../../../src/features/sync-volumes/decisions/establish.ts";
 import { canGrowAhead } from "../../../src/features/sync-volumes/decisions/size.ts";
 import { describeVolume } from "../../../src/features/sync-volumes/decisions/status.ts";
+import { forcePromotion } from "../../../src/features/sync-volumes/decisions/transitions.ts";
 import { decideVolume } from "../../../src/features/sync-volumes/decisions/volume.ts";
 import { parseReport } from "../../../src/features/sync-volumes/scripts.ts";
 import { testCluster } from "../../core/cluster/state.ts";
@@ -211,6 +212,20 @@ test("consent does not let a service start empty on a volume that its data have 
     cluster.state.newestData.set(name, dataset);
     assert.ok(cluster.do({ kind: "accept-volume-loss", name, epoch: 10, volume }).ok);
     assert.is(cluster.state.newestData.get(name).isMarked, volume === moving);
+  }
+});
+
+test("the event of a consent names the copy that is given up", () => {
+  for (const [survivor, other] of [
+    [mirrored.primary, "b"],
+    [mirrored.secondary, "a"],
+  ]) {
+    const { cluster } = situation(mirrored);
+    cluster.state.newestData.set(name, { ...dataset, machine: "a" });
+    const volume = { ...mirrored, ...forcePromotion(survivor) };
+    assert.ok(cluster.do({ kind: "accept-volume-loss", name, epoch: 10, volume }).ok);
+    const { machine, address } = cluster.state.events.at(-1).latest;
+    assert.equal([machine, address], [other, cluster.state.machines.get(other).address]);
   }
 });
 
