@@ -12,7 +12,7 @@ import {
 } from "../../tools/rig/podman.ts";
 import { type Machine, rigAvailable } from "../../tools/rig/rig.ts";
 
-// The guide starts from a project that Docker Compose has run on m1.
+// The guide starts from a project that Docker Compose has run on m1. The guide to containers continues on its cluster.
 
 skipFileIf(rigAvailable());
 await installPackages(console.log, [hostPodman]);
@@ -26,6 +26,7 @@ const rig = await openContainerRig(
 );
 useOwnPodmanStorage(rig);
 const [server, ...others] = rig.machines as [Machine, ...Machine[]];
+const reader = await openReader(rig);
 
 async function writeBuildContexts(): Promise<void> {
   await server.exec("mkdir", "/srv/shop/db", "/srv/shop/web");
@@ -61,7 +62,6 @@ const listFiles = (machine: Machine, ...directories: string[]): Promise<string> 
   );
 
 test("the commands of guides/compose.md work as written, and the data survive a power cut", async () => {
-  const reader = await openReader(rig);
   const [composeFile, ...steps] = stepsOfPage("guides/compose.md");
   await reader.follow([composeFile!]);
   for (const machine of others)
@@ -94,6 +94,16 @@ test("the commands of guides/compose.md work as written, and the data survive a 
   assert.match(await inWeb(heir, "podman exec shop-web", askRedis("GET greeting")), "hello");
   const dataset = "/var/lib/flotilla-compose/shop";
   assert.is(await listFiles(heir, `${dataset}/volumes/data`, `${dataset}/directories/uploads`), before);
+});
+
+test("the commands of guides/containers.md work as written", async () => {
+  await reader.powerOn();
+  await reader.run({
+    at: "the image",
+    text: `cp -r shop/web image; cd image; echo pictures >index.html
+    echo 'COPY --chown=33 index.html /uploads/' >>Dockerfile; podman build -t gallery .`,
+  });
+  await reader.follow(stepsOfPage("guides/containers.md"));
 });
 
 test.run();
