@@ -17,7 +17,7 @@ export function describeMissingBackups(changes: readonly Pick<Change, "local" | 
       return [];
     const project = projectOf(unit);
     const name = project ?? parseUnitName(unit.name).template ?? unit.name;
-    return `Note: ${name} has no backup: the copy on its standby has only a short history and is lost with the cluster; set ${project ? "x-flotilla.backup" : "DataBackup="}`;
+    return `Note: ${name} has no backup: the copy on its standby has little or no history and is lost with the cluster; set ${project ? "x-flotilla.backup" : "DataBackup="}`;
   });
   return [...new Set(notes)];
 }
