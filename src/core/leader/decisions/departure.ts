@@ -57,7 +57,9 @@ export function decideShutdown({ view, machines }: Situation, id: string): Verdi
   const placed = [...view.placedOn(id)];
   const isStopping = (unit: string): boolean =>
     unit.endsWith(".service") && machines.get(id)?.units?.of(unit).active === "deactivating";
-  if (placed.some(isStopping)) return {};
-  const finalWorkMs = firstAnswer((hooks) => hooks.finalWorkMs?.(view, placed)) ?? 0;
-  return { task: "proceed", holdMs: REFUSING_MS_MAX + finalWorkMs };
+  const finalWorkMs = (units: readonly string[]): number =>
+    firstAnswer((hooks) => hooks.finalWorkMs?.(view, units)) ?? 0;
+  // Final work that fails is repeated, and its stops must not restart the wait.
+  if (placed.some((unit) => isStopping(unit) && finalWorkMs([unit]) === 0)) return {};
+  return { task: "proceed", holdMs: REFUSING_MS_MAX + finalWorkMs(placed) };
 }

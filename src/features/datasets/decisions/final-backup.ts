@@ -15,6 +15,7 @@ import { backupUnitsInGroup, isRestored, specOf } from "./spec.ts";
 export const FINAL_BACKUP_MS_MAX = 60_000;
 /** The limit if an operator has stopped the service, so that there is no outage to end. */
 const STOPPED_MS_MAX = 3_600_000;
+const RETRY_MS = 5_000;
 
 declare module "../../../core/schedule/view.ts" {
   interface View {
@@ -102,7 +103,7 @@ export function decideFinalBackup(
   { view, machines }: Situation,
   placement: Placement,
 ): Verdict<Decision> | undefined {
-  const { unit, machine, bootId, generation } = placement;
+  const { unit, machine, generation } = placement;
   const last = finalBackupBy(view, unit, machine);
   if (!last?.isDue) return undefined;
   const seen = machines.get(machine);
@@ -111,14 +112,13 @@ export function decideFinalBackup(
     const outcome = judgeLastRun(observed, generation);
     const startedAt = observed.state?.run?.startedAtMs ?? 0;
     if (outcome === "bad")
-      return cancelDeparture(view, placement, `${unit} failed to take the final snapshot of ${last.of}`);
+      return afterFailure(view, placement, `${unit} failed to take the final snapshot of ${last.of}`);
     if (view.state.newestData.get(last.of)?.copy?.check?.damage)
       return cancelDeparture(view, placement, `the replica of ${last.of} is damaged`);
     if (outcome === "good")
       return { task: { kind: "saved", unit: last.of, by: unit, machine, startedAt, last: generation } };
-    const held = { machine, bootId, units: [{ unit, generation }] };
-    const reason = `the result of the final snapshot of ${last.of} is unknown`;
-    if (outcome === "unseen") return { task: { kind: "renew-generation", held, reason } };
+    if (outcome === "unseen")
+      return { task: runAgain(placement, `the result of the final snapshot of ${last.of} is unknown`) };
   }
   const problem = seen?.unitProblem(unit);
   if (problem !== undefined) return { ...cancelDeparture(view, placement, problem), holdMs: REFUSING_MS_MAX };
@@ -126,6 +126,18 @@ export function decideFinalBackup(
   const reason = `${unit} did not finish the final snapshot of ${last.of} within ${Math.round(holdMs / 1_000)} s`;
   return { ...cancelDeparture(view, placement, reason), holdMs };
 }
+
+const runAgain = ({ unit, machine, bootId, generation }: Placement, reason: string): Decision => ({
+  kind: "renew-generation",
+  held: { machine, bootId, units: [{ unit, generation }] },
+  reason,
+});
+
+/** A move can be cancelled. A shutdown cannot, so only another attempt can save the latest writes. */
+const afterFailure = (view: View, placement: Placement, reason: string): Verdict<Decision> =>
+  view.state.machines.get(placement.machine)?.status === "draining"
+    ? { task: runAgain(placement, reason), holdMs: RETRY_MS }
+    : cancelDeparture(view, placement, reason);
 
 /** Cancelling a snapshot that takes as long as predicted would cause an outage for nothing. */
 function finalLimitMs({ state, catalog, preparatoryMs }: View, backupUnit: string): number {

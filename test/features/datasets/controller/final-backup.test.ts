@@ -35,6 +35,7 @@ async function scene(text = saver(), isMarked = true) {
       story.push(`${id} saves`);
       machine.become(unit, "activating");
       if (!runs.ends) return new Promise(() => {});
+      cluster.clock.after(200, () => machine.become(unit, "deactivating"));
       return new Promise((resolve) =>
         cluster.clock.after(300, () => {
           const run = { startedAtMs: cluster.clock.wall() - 300, isGood: runs.isGood };
@@ -136,6 +137,32 @@ test("a machine that shuts down is left after the last backup", async () => {
   await leader.propose({ kind: "drain", machine: from, bootId });
   await pass(5_000);
   assert.equal(story, [`${from} stops`, `${from} is told`, `${from} saves`, `${to} starts`]);
+});
+
+async function failingShutdown() {
+  const cluster = await scene();
+  const { runs, from, leader, replica, pass } = cluster;
+  runs.isGood = false;
+  await leader.propose({ kind: "drain", machine: from, bootId: replica.state.machines.get(from).bootId });
+  await pass(3_000);
+  return cluster;
+}
+
+test("a final backup that fails during a shutdown is repeated, because the service cannot stay", async () => {
+  const { runs, story, from, to, pass } = await failingShutdown();
+  runs.isGood = true;
+  await pass(10_000);
+  assert.equal(story.slice(1), [`${from} is told`, `${from} saves`, `${from} saves`, `${to} starts`]);
+});
+
+test("a final backup that keeps failing does not prolong a shutdown", async () => {
+  const { story, from, to, leader, pass } = await failingShutdown();
+  leader.controllers.get(from).allowShutdown = () => story.push("proceeds");
+  await pass(60_000);
+  assert.not(story.includes("proceeds"));
+  await pass(10_000);
+  assert.ok(story.includes("proceeds"));
+  assert.not(story.includes(`${to} starts`));
 });
 
 test.run();
