@@ -46,11 +46,12 @@ export const sharingFiles = inFolder(
   "units/scheduling units/kinds units/cluster units/apply units/releases",
 );
 
-/** Nothing runs beside these: they time the fence, need an idle host, or inspect all rigs of the host. */
+/** Nothing runs beside these: they time the fence, boot their own kernels, or inspect all rigs of the host. */
 export const solitaryFiles = inFolder(
   "test/e2e",
-  `cluster/upgrade-sync failover/lease failover/leader-change machine/guest-agent machine/kernel machine/rig
-  docs/sync-guide power/sync power/sync-members storage/sync-wireguard units/resolver`,
+  `cluster/sync-uninstall cluster/upgrade-sync docs/sync-guide failover/lease failover/leader-change
+  machine/guest-agent machine/kernel machine/rig power/sync power/sync-members
+  storage/sync-engine storage/sync-sizes storage/sync-volume storage/sync-wireguard units/resolver`,
 );
 
 /** These import TypeScript by an absolute path or in a child process, so `npm test` runs them under tsx, uncompiled. */

@@ -14,8 +14,9 @@ export interface Job {
   readonly isLowPriority?: boolean;
 }
 
-/** Ends a job that hangs. */
-const LIMIT_MS = { tests: 600_000, program: 1_800_000 };
+/** Ends a job that hangs. Tests on emulated machines take over ten minutes. */
+const limitMsOf = ({ kind, needsMachines }: Job): number =>
+  kind === "program" || needsMachines ? 1_800_000 : 600_000;
 /** How long a job may take to clean up after it was told to end. */
 const CLEANUP_MS = 15_000;
 const OUTPUT_LIMIT = 1 << 20;
@@ -72,7 +73,7 @@ export function runJob(job: Job): Promise<{ output: string; ending: string | und
     const limit = setTimeout(() => {
       isLate = true;
       end(pid);
-    }, LIMIT_MS[job.kind]);
+    }, limitMsOf(job));
     child.on("exit", (status, signal) => {
       clearTimeout(limit);
       clearTimeout(lingering);
@@ -85,7 +86,7 @@ export function runJob(job: Job): Promise<{ output: string; ending: string | und
       child.once("close", () =>
         resolve({
           output,
-          ending: isLate ? `not done after ${LIMIT_MS[job.kind] / 1000} s` : isDone ? undefined : ending,
+          ending: isLate ? `not done after ${limitMsOf(job) / 1000} s` : isDone ? undefined : ending,
         }),
       );
     });
