@@ -89,6 +89,13 @@ test("the newest installed kernel is checked, and older or removed ones are not"
   assert.match(next(undefined, "9.3.0"), "has DRBD 9.3.0, and only 8.4.11 has been tested");
 });
 
+test("a module that is loaded, but no longer installed, is reported once", () => {
+  const removed = kernel(RUNNING, "loop xfs wireguard");
+  const loaded = { "sys/module/drbd/version": "8.4.11", "proc/drbd": healthy["proc/drbd"] };
+  assert.match(warnings({ ...removed, ...loaded }), `${RUNNING}, lacks the module drbd`);
+  assert.not.match(warnings(removed), "lacks the module");
+});
+
 test("DRBD 9 and untested kernels are recognized", () => {
   const loaded = (text) => warnings({ ...healthy, "proc/drbd": text });
   assert.match(loaded("version: 8.4.11 (api:1)\n(compat 8.4) core: 9.3.0"), "DRBD 9 in compatibility mode");

@@ -295,9 +295,12 @@ check_next_kernel() { # RUNNING_RELEASE MODULE...
   # A removed kernel leaves its directory behind, but not its modules.
   local installed=(/lib/modules/*/kernel) newest module absent=() version
   installed=("${installed[@]%/kernel}")
-  ((${#installed[@]})) && [ "${installed[*]##*/}" != "$1" ] || return 0
+  ((${#installed[@]})) || return 0
   newest=$(printf '%s\n' "${installed[@]##*/}" | sort -V) newest=${newest##*$'\n'}
-  [ "$newest" != "$1" ] || return 0
+  if [ "$newest" = "$1" ]; then
+    # A loaded module outlives the removal of its package, but only until the next boot.
+    [ -e /proc/drbd ] && ! modinfo -k "$newest" drbd &>/dev/null || return 0
+  fi
   for module in "${@:2}"; do modinfo -k "$newest" "$module" &>/dev/null || absent+=("$module"); done
   if ((${#absent[@]})); then
     echo "warning the newest installed kernel, $newest, lacks $(enumerate module "${absent[@]}"): $(module_remedy "$newest")"
