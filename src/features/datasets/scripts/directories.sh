@@ -98,7 +98,10 @@ case $1 in
     # What the service left at its own paths before they were mounted, and in the pool before it had a synchronous volume.
     formers=()
     for mount in "${@:4}"; do formers+=("$mount" "$mount.dataset"); done
-    [[ ! $directory =~ ^(.*)/flotilla-sync/([^/]+)/data$ ]] || formers+=("${BASH_REMATCH[1]}/flotilla-pool/${BASH_REMATCH[2]}")
+    if [[ $directory =~ ^(.*)/lib/flotilla-sync/([^/]+)/data$ ]]; then
+      formers+=("${BASH_REMATCH[1]}/lib/flotilla-pool/${BASH_REMATCH[2]}")
+      describe set-aside "${BASH_REMATCH[1]}/backups/${BASH_REMATCH[2]%.service}.replica"
+    fi
     for former in "${formers[@]}"; do
       [ "$former" != "$directory" ] || continue
       mountpoint -q "$former" || [ -z "$(ls -A "$former" 2>/dev/null)" ] || describe data "$former"

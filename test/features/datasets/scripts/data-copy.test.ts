@@ -306,10 +306,13 @@ test("the empty directory of a failed import does not hide the original data", (
   assert.is(readFileSync(`${data}.dataset${data}/f`, "utf8"), "newest");
 });
 
-test("a dataset on a synchronous volume lists what it left in the pool", ({ machine }) => {
+test("a dataset on a synchronous volume lists what it left in the pool and on its standby", ({ machine }) => {
   const { directory, run } = machine;
-  const left = [".before-1", ".copies"].map((suffix) => `${directory}/flotilla-pool/db.service${suffix}`);
-  for (const path of left) mkdirSync(path, { recursive: true });
+  const inPool = [".before-1", ".copies"].map(
+    (suffix) => `${directory}/lib/flotilla-pool/db.service${suffix}`,
+  );
+  const left = [`${directory}/backups/db.replica`, ...inPool];
+  for (const path of [...left, `${directory}/backups/db`]) mkdirSync(path, { recursive: true });
   const script = directoriesScript();
   const { said } = run([
     "bash",
@@ -318,7 +321,7 @@ test("a dataset on a synchronous volume lists what it left in the pool", ({ mach
     script,
     "directories",
     "list",
-    `${directory}/flotilla-sync/db.service/data`,
+    `${directory}/lib/flotilla-sync/db.service/data`,
   ]);
   assert.equal(
     parseDirectories(said).map(({ kind, path }) => [kind, path]),
