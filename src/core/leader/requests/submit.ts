@@ -1,5 +1,6 @@
 import { FlotillaError } from "../../../util/error.ts";
 import type { CommandOf } from "../../cluster/command.ts";
+import { nameMachines } from "../../cluster/machine-names.ts";
 import type { Desired } from "../../cluster/state.ts";
 import { isOnDemand, type Outcome } from "../../cluster/units.ts";
 import { hooksOf } from "../../feature.ts";
@@ -76,10 +77,8 @@ export async function submitUnits(
   const own = (outcomes as Omit<Submitted, "warnings">[]).filter(({ name }) => asked.has(name));
   return mapInTurns(own, (one) => {
     const found = preparations.flatMap(({ warnings }) => warnings.get(one.name) ?? []);
-    return {
-      ...one,
-      warnings: [...warningsFor(view, one.name), ...found.map((message) => ({ line: 1, message }))],
-    };
+    const named = found.map((text) => ({ line: 1, message: nameMachines(text, view.state.machines) }));
+    return { ...one, warnings: [...warningsFor(view, one.name), ...named] };
   });
 }
 

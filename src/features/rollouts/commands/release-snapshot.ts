@@ -41,9 +41,20 @@ export async function snapshotBeforeRelease({ client }: Session, units: readonly
   for (const { unit, snapshot, problem } of datasets) {
     const name = unit.replace(/\.service$/, "");
     if (problem !== null) tell(`Warning: the release begins without a new snapshot of ${name}: ${problem}`);
-    if (snapshot)
-      tell(
-        `Keeping snapshot ${snapshot.id} of ${snapshot.time}; to return to it, run flotillactl rollback ${name} --data`,
-      );
+    const released = units.find((one) => one.name === unit);
+    if (snapshot) tell(describeKept(name, snapshot, released));
   }
+}
+
+export function describeKept(
+  name: string,
+  { id, time }: { id: string; time: string },
+  released?: Unit,
+): string {
+  const { volumeBytes, secret } = released?.flotilla.data ?? {};
+  const kept = `Keeping snapshot ${id} of ${time}`;
+  // A synchronous volume without a backup has no unit that could restore it.
+  return volumeBytes && secret === undefined
+    ? kept
+    : `${kept}; to return to it, run flotillactl rollback ${name} --data`;
 }
