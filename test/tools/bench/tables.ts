@@ -120,10 +120,11 @@ export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
     ].map((name) => [name, median(name)]),
   ],
   "bench dataset-sync --runs 2": ({ median, spread }) => [
-    ["Size", "Failover", "Stall without the secondary"],
+    ["Size", "Failover", "Start after the lease bound", "Stall without the secondary"],
     ...["1 GB", "20 GB"].map((size) => [
       size,
       spread(`sync, ${size}: failover`),
+      spread(`sync, ${size}: start after the lease bound`),
       spread(`sync, ${size}: stall without the secondary`),
     ]),
     [],
