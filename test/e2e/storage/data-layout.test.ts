@@ -36,6 +36,8 @@ const onHome = async (script) => (await (await scene.home("app.service")).exec("
 const mark = (text) => onHome(`echo ${text} | tee /var/lib/db/mark >/var/lib/uploads/mark`);
 const marks = () => onHome('echo "$(cat /var/lib/db/mark) $(cat /var/lib/uploads/mark)"');
 
+let firstSnapshot = "";
+
 async function expectMove(text) {
   const from = await scene.home("app.service");
   await mark(text);
@@ -64,6 +66,7 @@ test("a second directory joins the dataset with its files, and both move", async
   assert.match(await marks(), /later$/, "the snapshot is older than the second directory");
   await mark("first");
   await expect("backup", "run", "app");
+  firstSnapshot = JSON.parse(await expect("backup", "list", "app", "--json")).snapshots.at(-1).id;
   await expectMove("second");
 });
 
@@ -77,14 +80,13 @@ test("one command moves the data into the pool, and earlier snapshots still rest
   writeFileSync(clusterFile, `pool = { size = "1G" }\n${readFileSync(clusterFile, "utf8")}`);
   await expect("bootstrap", clusterFile, "--yes");
   await mark("third");
-  const [{ id }] = JSON.parse(await expect("backup", "list", "app", "--json")).snapshots.slice(-1);
   assert.match(await expect("data", "import", "app", "--yes"), "Imported app.service");
   assert.is(await marks(), "third third");
   assert.is(await onHome("stat -fc %T /var/lib/db/ /var/lib/uploads/ | xargs"), "btrfs btrfs");
   const listing = await expect("data", "list", "app");
   assert.match(listing, new RegExp(`replica\\s.*${poolDirectory}/app.service.copies`), listing);
   await expect("backup", "verify", "app", "--standby");
-  await expect("backup", "restore", "app", "--yes", "--snapshot", id);
+  await expect("backup", "restore", "app", "--yes", "--snapshot", firstSnapshot);
   assert.is(await marks(), "first first");
 });
 

@@ -72,11 +72,9 @@ test("a move loses nothing, and its former directory is deleted", async () => {
 test("destroy and resubmit lose nothing", async () => {
   await write();
   await expect("destroy", "app-redis*");
-  assert.match(
-    await expect("data", "list"),
-    /app-redis.service\s+orphaned\s+newest\s.*-data\s+\d+ s\s+[\d.]+K/,
-  );
+  const list = await expect("data", "list");
   await submit();
+  assert.match(list, /app-redis.service\s+orphaned\s+newest\s.*-data\s+\d+ s\s+[1-9][\d.]*K?$/m, list);
   assert.equal(await lostWrites(), []);
 });
 
