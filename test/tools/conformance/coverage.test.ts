@@ -76,7 +76,7 @@ test("docs/guides/migrate-from-fleet.md names scenarios that there are", () => {
     "utf8",
   );
   const known = new Set(scenarios.map(({ section }) => section));
-  const named = [...text.matchAll(/\[([\d, -]+)(?:, golden plans)?\]/g)].flatMap(([, list = ""]) =>
+  const named = [...text.matchAll(/(?<!\w)\[([\d, -]+)(?:, golden plans)?\]/g)].flatMap(([, list = ""]) =>
     list.split(", ").flatMap((part) => part.split("-").map(Number)),
   );
   assert.ok(named.length > 20);
