@@ -3,7 +3,7 @@
 import { hooksOf } from "../feature.ts";
 import { supports } from "../format.ts";
 import type { Proof } from "../lease/proof.ts";
-import { type ApplyContext, decision, done, type Held, refused, request } from "./command.ts";
+import { type ApplyContext, type Decision, decision, done, type Held, refused, request } from "./command.ts";
 import {
   clearLeaving,
   type MoveFailure,
@@ -199,6 +199,15 @@ function renewGeneration(ctx: ApplyContext, { held, reason }: { held: Held; reas
   }
   return done();
 }
+
+export const restartDecision = (
+  { unit, machine, bootId, generation }: Placement,
+  reason: string,
+): Decision => ({
+  kind: "renew-generation",
+  held: { machine, bootId, units: [{ unit, generation }] },
+  reason,
+});
 
 /** Every start of a placed unit has its own generation (lease.md, rule 14). */
 export function startAgain(ctx: ApplyContext, units: readonly string[]): void {

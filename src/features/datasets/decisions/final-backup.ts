@@ -1,5 +1,6 @@
 import type { Decision } from "../../../core/cluster/command.ts";
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
+import { restartDecision } from "../../../core/cluster/placements.ts";
 import type { Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import { cancelDeparture, REFUSING_MS_MAX } from "../../../core/leader/decisions/departure.ts";
@@ -118,7 +119,9 @@ export function decideFinalBackup(
     if (outcome === "good")
       return { task: { kind: "saved", unit: last.of, by: unit, machine, startedAt, last: generation } };
     if (outcome === "unseen")
-      return { task: runAgain(placement, `the result of the final snapshot of ${last.of} is unknown`) };
+      return {
+        task: restartDecision(placement, `the result of the final snapshot of ${last.of} is unknown`),
+      };
   }
   const problem = seen?.unitProblem(unit);
   if (problem !== undefined) return { ...cancelDeparture(view, placement, problem), holdMs: REFUSING_MS_MAX };
@@ -127,16 +130,10 @@ export function decideFinalBackup(
   return { ...cancelDeparture(view, placement, reason), holdMs };
 }
 
-const runAgain = ({ unit, machine, bootId, generation }: Placement, reason: string): Decision => ({
-  kind: "renew-generation",
-  held: { machine, bootId, units: [{ unit, generation }] },
-  reason,
-});
-
 /** A move can be cancelled. A shutdown cannot, so only another attempt can save the latest writes. */
 const afterFailure = (view: View, placement: Placement, reason: string): Verdict<Decision> =>
   view.state.machines.get(placement.machine)?.status === "draining"
-    ? { task: runAgain(placement, reason), holdMs: RETRY_MS }
+    ? { task: restartDecision(placement, reason), holdMs: RETRY_MS }
     : cancelDeparture(view, placement, reason);
 
 /** Cancelling a snapshot that takes as long as predicted would cause an outage for nothing. */

@@ -13,7 +13,7 @@
 
 import type { Decision } from "../../../core/cluster/command.ts";
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
-import { isEmptied } from "../../../core/cluster/placements.ts";
+import { isEmptied, restartDecision } from "../../../core/cluster/placements.ts";
 import type { Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
@@ -119,12 +119,11 @@ function assignmentChange(now: SetSituation, unit: string): Decision | undefined
 function strayRestart(now: SetSituation, unit: string): Decision | undefined {
   const placement = activePlacement(now, unit);
   if (!placement || reportOf(now, unit)?.role !== "primary") return undefined;
-  const { machine, bootId, generation } = placement;
+  const { machine, generation } = placement;
   const { started, isStarting } = now.machines.get(machine)?.units?.of(unit) ?? {};
   const isRecorded = now.set?.primary === unit && now.set.phase !== "sealing";
   if (isRecorded || started !== generation || isStarting) return undefined;
-  const held = { machine, bootId, units: [{ unit, generation }] };
-  return { kind: "renew-generation", held, reason: "it is no longer the primary" };
+  return restartDecision(placement, "it is no longer the primary");
 }
 
 const machineOf = ({ view, set }: SetSituation, unit: string): string => {
