@@ -73,10 +73,10 @@ test("the units of the story", async () => {
 test("a partition shorter than the TTL moves nothing and restarts nothing", async () => {
   const home = await scene.home(redis);
   await leadFrom(others(home)[0] as Machine);
+  const before = await starts([redis, ...instances]);
   // Long enough for a busy host to log in again before it ends.
   await expect("lease", "--ttl=10000");
   await sleep(systemClock, 2_000);
-  const before = await starts([redis, ...instances]);
   home.partition();
   await sleep(systemClock, 2_000);
   home.heal();
