@@ -8,6 +8,7 @@ import { describeSyncCluster, openSyncCluster, untilMirrored } from "../fixtures
 import {
   acknowledgements,
   audit,
+  untilGrown,
   untilWriting,
   WRITER,
   WRITER_DATA,
@@ -28,12 +29,6 @@ const declare = (standby) => cluster.expect("start", "--replace", writerUnit(sit
 const sizeMib = async () => (await cluster.unit(WRITER)).syncVolume.bytes / 2 ** 20;
 const copiesMib = async (machine) =>
   Number.parseInt(await machine.exec("sh", "-c", "du -smc /var/lib/flotilla-copies | tail -n 1"), 10);
-const untilGrown = (home, mib) =>
-  until(
-    `the file system has ${mib} MiB`,
-    async () => Number(await home.exec("stat", "-fc", "%b", WRITER_DATA)) / 256 >= mib - 65,
-    LIMIT_MS,
-  );
 const load = (home, mib) =>
   home.exec(
     "systemd-run",
@@ -82,7 +77,7 @@ step("an impossible size changes nothing, and a larger one restarts nothing", as
   const { code, stdout, stderr } = await apply(`${before + 64}M`);
   assert.is(code, 0, stderr);
   assert.match(stdout, "needs no restart");
-  await untilGrown(home, before + 64);
+  await untilGrown(home, before + 64, LIMIT_MS);
   await untilWriting(site);
   assert.is(acknowledgements(site).at(-1).processMs, processMs);
 });
@@ -116,7 +111,7 @@ step("a secondary without room is replaced, and the volume grows during the rebu
     LIMIT_MS,
   );
   await declare(`sync ${before + 128}M`);
-  await untilGrown(home, before + 128).finally(() => limitRebuild("400M"));
+  await untilGrown(home, before + 128, LIMIT_MS).finally(() => limitRebuild("400M"));
   assert.ok((await untilMirrored(site)).includes(third));
   await full.exec("rm", "/filler");
 });

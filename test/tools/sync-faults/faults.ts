@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { currentCopies, SYNC_LIMIT_MS, type SyncCluster } from "../../e2e/fixtures/sync-cluster.ts";
 import {
   longestPauseMs,
+  untilGrown,
   untilWriting,
   WRITER,
   WRITER_DATA,
@@ -113,10 +114,7 @@ async function loseDuringGrowth(scene: Scene): Promise<void> {
   await pause(scene, 1_500);
   await lose(scene, scene.choice.among(["primary", "secondary", "secondary"]));
   const home = await untilWriting(site);
-  // The file system's size does not include its log of 64 MiB.
-  const hasGrown = async (): Promise<boolean> =>
-    Number(await home.exec("stat", "-fc", "%b", WRITER_DATA)) / 256 >= mib - 65;
-  scene.afterwards(() => until(`the volume has ${mib} MiB`, hasGrown, SYNC_LIMIT_MS));
+  scene.afterwards(() => untilGrown(home, mib));
 }
 
 /** A fault that leaves a good copy waits for new writes. The walk then brings all machines back. */
