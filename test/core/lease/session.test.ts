@@ -78,7 +78,7 @@ async function answer(session: Session, line: string): Promise<string> {
 }
 
 const boot = () => readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();
-const uptimeCs = () => Math.floor(Number(readFileSync("/proc/uptime", "utf8").split(" ")[0]) * 100);
+const uptimeCs = () => Math.round(Number(readFileSync("/proc/uptime", "utf8").split(" ")[0]) * 100);
 
 test.before(() => copyFileSync("/bin/bash", sshd));
 test.before.each(() => {

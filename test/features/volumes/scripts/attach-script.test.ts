@@ -25,7 +25,7 @@ test.after.each(({ directory }) => rmSync(directory, { recursive: true }));
 
 const me = existsSync("/etc/machine-id") ? readFileSync("/etc/machine-id", "utf8").trim() : "";
 const boot = readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();
-const uptimeCs = () => Math.floor(Number(readFileSync("/proc/uptime", "utf8").split(" ")[0]) * 100);
+const uptimeCs = () => Math.round(Number(readFileSync("/proc/uptime", "utf8").split(" ")[0]) * 100);
 
 const moved = (script: string, directory: string) =>
   script
