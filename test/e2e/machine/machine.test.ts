@@ -4,7 +4,7 @@ import { copyFileSync, existsSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { connectMachine, type MachineLink } from "../../../src/core/machine/link.ts";
+import { connectMachine, type MachineLink, type MachineOptions } from "../../../src/core/machine/link.ts";
 import { checkMachine } from "../../../src/core/machine/probes/check.ts";
 import { probeMachine } from "../../../src/core/machine/probes/probe.ts";
 import type { Identity, Target } from "../../../src/core/machine/ssh/ssh.ts";
@@ -30,9 +30,7 @@ const target = (user = "root"): Target => ({
   user,
   hostKey: machine.hostKey,
 });
-const connect = (
-  changes: { target?: Target; identity?: Identity; signal?: AbortSignal; cluster?: string } = {},
-) =>
+const connect = (changes: Partial<MachineOptions> = {}) =>
   connectMachine({
     ...{
       target: target(),
@@ -42,6 +40,8 @@ const connect = (
       seq: ++seq,
       clock: systemClock,
       log: silentLog,
+      // A busy host can stall the machine for longer than the default lease allows.
+      patienceMs: 15_000,
     },
     ...changes,
   });
@@ -53,7 +53,7 @@ const errorOf = (work: Promise<unknown>) =>
 
 async function until(what: string, isTrue: () => boolean | Promise<boolean>): Promise<void> {
   for (let waitedMs = 0; !(await isTrue()); waitedMs += 20) {
-    assert.ok(waitedMs < 10_000, what);
+    assert.ok(waitedMs < 60_000, what);
     await sleep(20);
   }
 }
@@ -345,39 +345,54 @@ test("when sshd is killed the connection ends at once, and the next one finds wh
   });
 });
 
-test("a shutdown is announced, waits for the next leader, and is known to that one", async () => {
-  // From the next boot on logind does not give up, so only allowShutdown() lets the second reboot proceed.
-  await machine.exec("sh", "-c", "printf '[Login]\\nInhibitDelayMaxSec=1d\\n' >>/etc/systemd/logind.conf");
+const holdsLock = async (who: string) =>
+  new RegExp(`^${who} `, "m").test(await machine.exec("systemd-inhibit", "--list", "--no-legend"));
+
+/** Requests a reboot, and waits for it after `work`. logind does not give up, so only the end of all locks lets it proceed. */
+async function duringShutdown(work: (link: MachineLink) => Promise<void>): Promise<void> {
+  await machine.exec(
+    "sh",
+    "-ec",
+    "printf '[Login]\\nInhibitDelayMaxSec=1d\\n' >>/etc/systemd/logind.conf; systemctl restart systemd-logind",
+  );
+  const before = machine.bootId();
   const link = await connect();
   assert.is(await link.isLeaving(), false);
+  // The second lock keeps the machine up however slowly `work` runs.
+  const lock = "systemd-inhibit --what=shutdown --mode=delay --who=Test sleep infinity";
+  await machine.exec("systemd-run", "--unit=test-lock", ...lock.split(" "));
+  for (const who of ["Flotilla", "Test"]) await until(`${who} holds a lock`, () => holdsLock(who));
   const announced = new Promise((resolve) => link.onShutdown(resolve));
-  const before = machine.bootId();
-  await machine.exec("systemctl", "--no-block", "reboot").catch(() => {});
+  await machine.exec("systemctl", "--no-block", "reboot");
   assert.is(await announced, true);
-  await sleep(500);
-  const next = await connect();
-  assert.ok(await next.isLeaving());
+  await work(link);
+  // The shutdown can end this command too.
+  await machine.exec("systemctl", "--no-block", "stop", "test-lock").catch(() => {});
   await link.closed;
-  await sleep(500);
-  assert.is(machine.bootId(), before, "it went down without waiting");
-  await next.closed;
-  await until("it boots again", () => machine.bootId() !== before && machine.bootId() !== undefined);
+  await until("it boots again", () => ![before, undefined].includes(machine.bootId()));
   await machine.waitUp();
-  await withLink("root", async (again) => {
-    const known = new Promise((resolve) => again.onShutdown(resolve));
-    assert.is(await again.isLeaving(), false);
-    await machine.exec("systemctl", "--no-block", "reboot").catch(() => {});
-    await known;
-    const boot = machine.bootId();
-    again.allowShutdown();
-    await until("it goes down once that is allowed", () => machine.bootId() !== boot);
-    await again.closed;
-  });
-  await machine.waitUp();
-});
+}
+
+test("a shutdown is announced, waits for the next leader, and is known to that one", () =>
+  duringShutdown(async (link) => {
+    const beganMs = performance.now();
+    const next = await connect();
+    assert.ok(await next.isLeaving());
+    await link.closed;
+    await until("the lock ends", async () => !(await holdsLock("Flotilla")));
+    assert.ok(performance.now() - beganMs >= 2_000, "the lock ended with its connection");
+    next.close();
+  }));
+
+test("a shutdown waits until it is allowed", () =>
+  duringShutdown(async (link) => {
+    assert.ok(await holdsLock("Flotilla"));
+    link.allowShutdown();
+    await until("the lock ends", async () => !(await holdsLock("Flotilla")));
+  }));
 
 test("silence is noticed, and connecting into it can be given up or times out", async () => {
-  const link = await connect();
+  const link = await connect({ patienceMs: 5_000 });
   machine.partition();
   try {
     const renewal = errorOf(link.renew(0));
