@@ -62,6 +62,7 @@ export const introducedIn = {
   "default-storage": 13,
   "tunnel-prefix": 13,
   "lost-writes": 13,
+  "loss-during-lease": 13,
   repairs: 13,
   "replica-moves": 13,
   "volume-disk-errors": 13,

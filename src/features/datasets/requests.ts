@@ -443,12 +443,13 @@ function howToCover(catalog: Catalog, unit: Unit, path: string, declared: readon
   return `add Data=${path} to [X-Flotilla], with DataStandby=yes or DataBackup=, or ${mount}; ${disposable}`;
 }
 
-/** A service that is cut off may write throughout its delay, and those writes count as lost. */
+/** A service that is cut off may write throughout its lease and its delay, and those writes count as lost. */
 function warningsOfDelay(view: View, { name }: Unit): UnitWarning[] {
   if (!isRestored(view, name)) return [];
   const [delayMs, limitMs] = [failoverDelayMs(view, name), maxDataLossMs(view, name)];
-  if (limitMs === 0 || delayMs < limitMs) return [];
-  const message = `the failover delay of ${delayMs / 1000} s is not shorter than the data loss limit of ${limitMs / 1000} s, so a failover will wait for flotillactl data accept-loss; lower FailoverDelay= or raise MaxDataLoss=`;
+  const leaseMs = view.state.lease.ttlMs + view.state.lease.graceMs;
+  if (limitMs === 0 || delayMs + leaseMs < limitMs) return [];
+  const message = `the failover delay of ${delayMs / 1000} s and the lease of ${leaseMs / 1000} s use up the data loss limit of ${limitMs / 1000} s, so a failover will wait for flotillactl data accept-loss; lower FailoverDelay= or raise MaxDataLoss=`;
   return [{ line: 1, message }];
 }
 

@@ -148,5 +148,5 @@ export const STORE = "/srv/nas/backups";
 /** With a shorter interval, restic would run without a pause on a busy host. */
 export const COPY_INTERVAL_S = 12;
 
-/** The operator's consent to lose this much in a failover with copied data. */
-export const MAX_LOSS_S = 25;
+/** The operator's consent to lose this much in a failover with copied data. More would bring a default failover delay. */
+export const MAX_LOSS_S = 34;

@@ -1,4 +1,5 @@
 import { readFileSync } from "node:fs";
+import { defaultLease } from "../../../src/core/lease/bound.ts";
 import { postgresqlPackages, postgresqlPrograms } from "../../e2e/fixtures/postgresql.ts";
 import { detachLeftDevices } from "../../e2e/fixtures/volume-image.ts";
 import { type Release, releasesAsked } from "../rig/image.ts";
@@ -30,6 +31,8 @@ export interface Site {
   readonly database: ReturnType<typeof startWriting>;
   /** How long a command or a recovery may take. */
   readonly patienceS: number;
+  /** How long a machine keeps serving after it is cut off. */
+  readonly leaseS: number;
   readonly report: (rule: Rule, message: string, count?: number) => void;
   /** With `hasShop`, once the sites are deployed. */
   traffic?: Traffic;
@@ -148,6 +151,7 @@ export async function openSite(setup: Setup, options: SiteOptions): Promise<Site
     program,
     database: startWriting(rig, hosts, setup),
     patienceS: (setup.storage in hardware ? SLOW_PATIENCE_S : PATIENCE_S) + (ttlS ?? 0),
+    leaseS: (ttlS ?? defaultLease.ttlMs / 1000) + defaultLease.graceMs / 1000,
     report,
     neighbours: [],
     replicas: 3,

@@ -6,7 +6,10 @@ import { dataRefusals, lossesOfMove } from "./placement.ts";
 import { requiredRestoreUnitOf } from "./spec.ts";
 
 const DATA_DELAY_S = 30;
-/** Of MaxDataLoss=, this much and two intervals are left for the age of the last snapshot. */
+/**
+ * Of MaxDataLoss=, this much and two intervals are left for the lease and the age of the last snapshot.
+ * It is fixed, because a new delay restarts a service.
+ */
 const LOSS_RESERVE_MS = 10_000;
 
 export const hooks: DecisionHooks = {

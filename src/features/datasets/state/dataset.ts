@@ -337,16 +337,23 @@ function update(ctx: ApplyContext, unit: string, next: (dataset: NewestData) => 
 
 const notFound = (unit: string): Answer => refused("dataset-not-found", `no such dataset: ${unit}`);
 
+/** A machine that is only cut off serves its clients until its lease or hold, the delay and the grace period have passed. */
+function servedUntil(state: ClusterState, placement: Placement, silentAt: number): number {
+  const { hold, granted, leaseInForce = state.lease } = state.machines.get(placement.machine) ?? {};
+  const [termMs, graceMs] = supports(state, "loss-during-lease")
+    ? [Math.max(leaseInForce.ttlMs, granted?.termMs ?? 0), leaseInForce.graceMs]
+    : [0, 0];
+  return Math.max(silentAt + termMs, hold?.until ?? 0) + leaseDelayMs(state, placement) + graceMs;
+}
+
 export function noteDeparture(ctx: ApplyContext, placement: Placement, proof: Proof): void {
   const { unit, machine, bootId } = placement;
   const { newestData, machines, backups } = ctx.state;
   if (newestData.get(unit)?.machine !== machine) return;
-  const { status, suspected, hold } = machines.get(machine) ?? {};
+  const { status, suspected } = machines.get(machine) ?? {};
   const isStopped = proof.kind === "stopped";
   const silentAt = !isStopped && suspected?.bootId === bootId ? suspected.at : ctx.at;
-  // A machine that was only cut off has served its clients throughout the hold and the delay.
-  const servedUntil = Math.max(silentAt, hold?.until ?? 0) + leaseDelayMs(ctx.state, placement);
-  const at = Math.max(silentAt, Math.min(servedUntil, ctx.at));
+  const at = Math.max(silentAt, Math.min(servedUntil(ctx.state, placement, silentAt), ctx.at));
   update(ctx, unit, ({ fallback }) => {
     const savedAt = fallback ? fallback.savedAt : (backups.get(unit)?.at ?? null);
     const departure = { at, savedAt, isFailover: !isStopped || status !== "up" };

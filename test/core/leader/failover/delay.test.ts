@@ -39,9 +39,9 @@ test("data that were declared before the upgrade get no delay, even when their u
   assert.is(failoverDelayMs(leader.view, "db.service"), 0);
 });
 
-test("a delay that exceeds the loss limit is accepted with a warning", async () => {
+test("a delay that exceeds the loss limit together with the lease is accepted with a warning", async () => {
   const { requests } = await leading("m1");
-  const text = withData("FailoverDelay=1min", "MaxDataLoss=30s");
+  const text = withData("FailoverDelay=28s", "MaxDataLoss=30s");
   const [unit] = await requests.submit(
     [{ name: "db.service", text }],
     { desired: undefined, replace: false },
@@ -86,7 +86,7 @@ test("the name of a delayed unit resolves while its machine is suspect, and with
   assert.equal([alone("db", 19_000), alone("db", 21_000), alone("web", 0)], ["found", "unknown", "unknown"]);
 });
 
-test("the writes of the delay count as lost, up to the proof", async () => {
+test("the writes of the lease and the delay count as lost, up to the proof", async () => {
   const { start, replica } = await leading("m1");
   await start({ "db.service": withData() });
   const { state } = replica;
@@ -98,7 +98,16 @@ test("the writes of the delay count as lost, up to the proof", async () => {
     noteDeparture({ state, at, changes: { units: new Set() } }, placement, { kind: "lease-bound" });
     return state.newestData.get("db.service")?.departure?.at;
   };
-  assert.equal([departureAt(40_000), departureAt(3_000)], [31_000, 3_000]);
+  assert.equal([departureAt(40_000), departureAt(3_000)], [33_900, 3_000]);
+  const change = (fields) => state.machines.set("m1", { ...state.machines.get("m1")!, ...fields });
+  change({ leaseInForce: { ...state.lease, ttlMs: 20_000 } });
+  assert.is(departureAt(200_000), 51_500);
+  change({ granted: { termMs: 60_000 } });
+  assert.is(departureAt(200_000), 91_500);
+  change({ hold: { until: 100_000 } });
+  assert.is(departureAt(200_000), 130_500);
+  state.format = 12;
+  assert.is(departureAt(200_000), 130_000, "members of 0.7.0 must reach the same state");
 });
 
 test("a maintenance names the machines that have not confirmed it, holds failovers back, and ends by itself", async () => {

@@ -66,7 +66,7 @@ export const defects: readonly Step[] = [
 export const repairing: Step = { name: "repair", run: ({ site }) => repair(site) };
 
 /** Whether the data and a fit machine exist without the primary. */
-async function canFailOver({ setup, hosts, database, defect, operator }: Site) {
+async function canFailOver({ setup, hosts, database, defect, operator, leaseS }: Site) {
   if (!hosts.some((host) => host !== database.primary() && host !== defect?.machine)) return false;
   if (isReplicated(setup)) return defect === undefined;
   if (setup.data !== "copied") return setup.data === "shared";
@@ -80,7 +80,8 @@ async function canFailOver({ setup, hosts, database, defect, operator }: Site) {
   if (code !== 0) return false;
   const { snapshots, backup }: BackupAnswer = JSON.parse(stdout);
   // The margin covers the time until the cluster notices the fault.
-  const isRecent = (time?: string | null) => Date.now() - Date.parse(time ?? "") < (MAX_LOSS_S - 8) * 1000;
+  const isRecent = (time?: string | null) =>
+    Date.now() - Date.parse(time ?? "") < (MAX_LOSS_S - leaseS - 8) * 1000;
   return isRecent(snapshots.at(-1)?.time) && isRecent(backup?.at);
 }
 
