@@ -91,6 +91,19 @@ export interface Machine extends Identity {
 const BOOT_LIMIT_MS = { host: 60_000, own: 400_000, debian: 400_000 } as const;
 const SHUTDOWN_LIMIT_MS = 90_000;
 
+/** A failure shows what the machine was waiting for halfway, because systemd's own timeout removes the evidence. */
+async function awaitShutdown(chassis: Chassis, what: string, isDone: () => boolean): Promise<void> {
+  let state = "";
+  const inspection = setTimeout(async () => {
+    const script =
+      "timeout 5 systemctl list-jobs; ps axfww -o pid,stat,etime,wchan:20,unit,args | cut -c -200";
+    state = await chassis.exec(["sh", "-c", script]).catch(String);
+  }, SHUTDOWN_LIMIT_MS / 2);
+  await waitUntil(SHUTDOWN_LIMIT_MS, what, isDone)
+    .catch(({ message }) => Promise.reject(new Error(`${message}\n${state}`)))
+    .finally(() => clearTimeout(inspection));
+}
+
 /** Whether an SSH server shows its banner at `address` in time. An accepted probe is not abandoned, because each one costs a slow sshd a process. */
 function hasBanner(address: string, limitMs: number): Promise<boolean> {
   return new Promise((resolve) => {
@@ -169,14 +182,14 @@ export function machineIn(
     powerOff: async () => {
       if (!machine.isRunning()) return;
       await chassis.shutDown("poweroff");
-      await waitUntil(SHUTDOWN_LIMIT_MS, `${name} is off`, () => !machine.isRunning());
+      await awaitShutdown(chassis, `${name} is off`, () => !machine.isRunning());
       sweep(directory, fullName);
     },
     reboot: async () => {
       const before = machine.bootId();
       await chassis.shutDown("reboot");
       const isNew = () => machine.bootId() !== undefined && machine.bootId() !== before;
-      await waitUntil(SHUTDOWN_LIMIT_MS, `${name} boots again`, isNew);
+      await awaitShutdown(chassis, `${name} boots again`, isNew);
       await machine.waitUp();
     },
     partition: () => connectTo(farBridgeOf(number)),
