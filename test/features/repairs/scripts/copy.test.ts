@@ -6,6 +6,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { openSource, storeArchive } from "../../../../src/features/repairs/commands/local-files.ts";
 import { copyCommand, NO_SNAPSHOT } from "../../../../src/features/repairs/scripts/copy.ts";
+import { testUnless } from "../../../needs.ts";
 
 // Both ends of cp, without SSH between them.
 
@@ -103,7 +104,7 @@ for (const [direction, copy] of Object.entries(directions)) {
   });
 }
 
-(process.getuid?.() === 0 ? test : test.skip)(
+testUnless(process.getuid?.() === 0 ? undefined : "needs root")(
   "a merge as root keeps the owners of replaced files",
   async () => {
     shell("mkdir to/sub; touch to/sub/f; chown 33:34 to/sub/f");
