@@ -81,7 +81,8 @@ test("one lost machine is replaced, and needs no rescue", async () => {
 
 test("a rescue changes nothing while a machine may be alive, or without consent", async () => {
   await m4.vanish();
-  await m2.exec("systemctl", "stop", "flotillad");
+  // On a busy host, its fence can end in a reboot, which must not restore the quorum.
+  await m2.exec("sh", "-ec", "systemctl disable flotillad; sync -f /; systemctl stop flotillad");
   await statusShows("flotillactl bootstrap cluster.toml --rescue");
   const identity = () =>
     m1.exec("sh", "-c", "cat /var/lib/flotilla/identity.json; systemctl show -P MainPID flotillad");
