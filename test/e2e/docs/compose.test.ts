@@ -88,7 +88,7 @@ test("the commands of guides/compose.md work as written, and the data survive a 
   assert.ok(heir, name);
   await reader.run({
     at: "the upload",
-    text: `curl -fsS http://${heir.address}:8080/hello.txt`,
+    text: `curl -fsS -m 10 http://${heir.address}:8080/hello.txt`,
     until: "^hello",
   });
   assert.match(await inWeb(heir, "podman exec shop-web", askRedis("GET greeting")), "hello");

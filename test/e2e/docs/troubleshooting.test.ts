@@ -67,7 +67,7 @@ test("the commands of guides/troubleshooting.md work as written, and the project
   const { address } = await cluster.home("shop.service");
   await reader.run({
     at: "the shop",
-    text: `curl -fsS http://${address}:8080/settings.ini`,
+    text: `curl -fsS -m 10 http://${address}:8080/settings.ini`,
     until: "^currency=EUR",
   });
 });
@@ -90,7 +90,7 @@ test("run repairs a container in a crash loop, which then starts", async () => {
   await output("run", "shop-web", "sh", "-c", "sleep 8; echo currency=CHF >/data/settings.ini");
   await reader.run({
     at: "the shop",
-    text: `curl -fsS http://${machine.address}:8080/settings.ini`,
+    text: `curl -fsS -m 10 http://${machine.address}:8080/settings.ini`,
     until: "CHF",
   });
 });
