@@ -342,6 +342,8 @@ export function createSender(options: ClientOptions) {
 
   async function send(call: Call): Promise<string> {
     const key = call.method === "GET" ? undefined : (call.key ?? crypto.randomUUID());
+    // The answer to a concurrent request does not mean that the command has begun its work.
+    const patienceMs = retryForMs;
     let failingSinceMs: number | undefined;
     let delayMs = firstRetryDelayMs;
     let answered: unknown;
@@ -359,7 +361,7 @@ export function createSender(options: ClientOptions) {
         const wasHeld = call.method === "GET" && call.heldMs && nowMs - beganMs > defaultRetryForMs;
         if (wasHeld && !isSilent) failingSinceMs = nowMs;
         failingSinceMs ??= isSilent ? beganMs : nowMs;
-        const isLate = nowMs + delayMs > failingSinceMs + retryForMs;
+        const isLate = nowMs + delayMs > failingSinceMs + patienceMs;
         // No member has answered in time, so they may be slow rather than down.
         if (isSilent && left <= 0 && !answered) allowSlowConnections();
         // An answer, such as that there is no leader, says more than an endpoint that cannot be reached.

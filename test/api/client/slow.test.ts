@@ -22,7 +22,7 @@ async function outcomeOf(calls, answers, options = {}) {
   const endpoint = { kind: "http", host: "127.0.0.1", port: server.address().port } as const;
   const { send } = createSender({ endpoint, clock: { ...systemClock, now: () => nowMs, after }, ...options });
   try {
-    for (const call of calls) await send(call);
+    for (const call of calls) await Promise.all([call].flat().map(send));
     return "done";
   } catch (error) {
     return error.message;
@@ -44,6 +44,11 @@ test("a command that has begun outlasts a slow election, but not a lost quorum",
   assert.is(await outcomeOf([change, poll], [[0], ...election(40)], options), "done");
   assert.is(await outcomeOf([change, poll], [[0], ...election(100)], options), "no-leader");
   assert.is(await outcomeOf([change], election(40), options), "no-leader");
+});
+
+test("a status that is requested as the quorum ends does not wait for a slow election", async () => {
+  const read = { method: "GET", path: "/v1/members" };
+  assert.is(await outcomeOf([[read, read]], [[0], ...election(40)], { resumeForMs: 60_000 }), "no-leader");
 });
 
 test("a member that does not answer within --request-timeout is not called unreachable", async () => {
