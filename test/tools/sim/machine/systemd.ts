@@ -153,6 +153,7 @@ export function createSimulatedSystemd(around: Surroundings): SimulatedSystemd {
     later(conduct.startMs, cell, turn, () => {
       if (conduct.isFailing) {
         live(cell, undefined);
+        if (definition.isOneshot) become(cell, "failed", false, { startedAtMs, isGood: false });
         return noticeEnd(cell);
       }
       if (definition.isOneshot) live(cell, undefined);
