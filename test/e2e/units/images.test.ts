@@ -109,7 +109,7 @@ test("diff shows a moved tag, start leaves it alone, and apply releases it", asy
   const id = build(web, "two");
   const { code, stdout } = await ctl(["diff", site]);
   assert.is(code, 7);
-  assert.match(stdout, `+  sha256:${id}`);
+  assert.match(stdout, `-> ${web} (${id.slice(0, 12)})`);
   login("sesame");
   await expect("start", `${site}/web.container`);
   assert.is(await versionOf("web.service"), "one");
