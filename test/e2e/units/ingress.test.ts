@@ -149,6 +149,14 @@ test("proxies with the internal issuer share one CA", async () => {
     });
 });
 
+test("a reload before the first start with the internal issuer also installs that CA", async () => {
+  const [machine] = rig.machines;
+  const authority = "/var/lib/ingress-data/caddy/pki/authorities/local";
+  const shared = await machine.exec("cat", `${authority}/root.crt`);
+  await machine.exec("sh", "-ec", `rm -r ${authority} /run/ingress/root.pem; systemctl reload ingress`);
+  assert.is(await machine.exec("cat", `${authority}/root.crt`), shared);
+});
+
 test("proxies with shared storage obtain one certificate", async () => {
   writeProxy('routes = ["web.test=web@.service"], issuer = "internal", storage = "/srv/nas/caddy"');
   await expect("apply", directory);
