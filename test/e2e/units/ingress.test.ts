@@ -157,6 +157,12 @@ test("a reload before the first start with the internal issuer also installs tha
   assert.is(await machine.exec("cat", `${authority}/root.crt`), shared);
 });
 
+test("a proxy keeps a CA of its own with which it has issued certificates", async () => {
+  const script = `cd /var/lib/ingress-data/caddy/pki/authorities; rm -r local; mv local.unused local
+    own=$(cat local/root.crt); systemctl restart ingress; [ "$own" = "$(cat local/root.crt)" ]; ls`;
+  assert.is(await rig.machines[0].exec("sh", "-ec", script), "local\n");
+});
+
 test("proxies with shared storage obtain one certificate", async () => {
   writeProxy('routes = ["web.test=web@.service"], issuer = "internal", storage = "/srv/nas/caddy"');
   await expect("apply", directory);
