@@ -107,7 +107,7 @@ export async function startProxy(settings, variables, { pem = "", declared = {},
       : secureRequest({ ...common, port: secure.port, servername: hostname, rejectUnauthorized: false });
   };
   return {
-    reload: (changed, sites = declared) => run(valuesOf("ExecReload")[0], environmentOf(changed, sites)),
+    reload: (changed, sites = declared) => run(valuesOf("ExecReload").at(-1), environmentOf(changed, sites)),
     /** The status, followed by the redirection or the body. */
     ask: async (url, { body = undefined, ...options } = {}) => {
       const [response] = await once(
