@@ -98,6 +98,13 @@ interface HoldTerms {
   readonly termMs: number;
 }
 
+/** The longest lease that may be in force on a machine, unless it has a hold. */
+export const longestTermMs = ({
+  leaseInForce,
+  granted,
+}: Pick<MachineRecord, "leaseInForce" | "granted">): number =>
+  Math.max(leaseInForce.ttlMs, granted?.termMs ?? 0);
+
 /** The delay that the guards apply to an exclusive unit, at most. */
 export function leaseDelayMs({ machines }: ClusterState, { machine, delayS }: Placement): number {
   return delayS === undefined ? (machines.get(machine)?.leaseInForce.failoverDelayMs ?? 0) : delayS * 1000;

@@ -11,6 +11,7 @@ import { derivedUnitsFor } from "../../../src/features/datasets/scripts/derived-
 import { establish } from "../../../src/features/sync-volumes/decisions/establish.ts";
 import { canGrowAhead } from "../../../src/features/sync-volumes/decisions/size.ts";
 import { describeVolume } from "../../../src/features/sync-volumes/decisions/status.ts";
+import { survivorRiskMs } from "../../../src/features/sync-volumes/decisions/survivor.ts";
 import { forcePromotion } from "../../../src/features/sync-volumes/decisions/transitions.ts";
 import { decideVolume } from "../../../src/features/sync-volumes/decisions/volume.ts";
 import { parseReport } from "../../../src/features/sync-volumes/scripts.ts";
@@ -227,6 +228,33 @@ test("the event of a consent names the copy that is given up", () => {
     const { machine, address } = cluster.state.events.at(-1).latest;
     assert.equal([machine, address], [other, cluster.state.machines.get(other).address]);
   }
+});
+
+test("a survivor's risk covers the longest lease that either machine may have had", () => {
+  const riskWith = (id, change) => {
+    const { state } = situation(mirrored).cluster;
+    state.machines.set(id, { ...state.machines.get(id), ...change });
+    return survivorRiskMs(createView(state, parseUnit), mirrored, observed({ report: "disk unverified" }));
+  };
+  const { lease } = situation(mirrored).view.state;
+  for (const id of ["a", "b"]) {
+    assert.is(riskWith(id, {}), 10_000 + lease.ttlMs + lease.graceMs);
+    const leaseInForce = { ...lease, ttlMs: 40_000, graceMs: 2_000, failoverDelayMs: 5_000 };
+    assert.is(riskWith(id, { leaseInForce }), 57_000);
+    assert.is(riskWith(id, { granted: { termMs: 60_000 } }), 70_000 + lease.graceMs);
+    assert.is(riskWith(id, { hold: { until: 3_600_000 } }), undefined);
+  }
+});
+
+test("the secondary reports the disk error of a primary that is cut off from the leader", () => {
+  const decideBy = (report) => {
+    const seen = observed({ report });
+    const reportOf = (machine) => (machine === "b" ? seen.reportOf() : undefined);
+    return decideVolume(situation(mirrored), name, mirrored, { ...seen, reportOf });
+  };
+  assert.equal(decideBy("peer_role primary\npeer_disk failed"), { hasDiskError: true });
+  assert.is(decideBy("peer_role primary"), undefined);
+  assert.is(decideBy("peer_disk failed"), undefined, "a peer that is still attaching its disk");
 });
 
 test("an import is refused on a machine where the volume would not receive it", () => {

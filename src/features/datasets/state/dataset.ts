@@ -1,5 +1,5 @@
 import { type ApplyContext, decision, done, refused, request } from "../../../core/cluster/command.ts";
-import { leaseDelayMs } from "../../../core/cluster/leases.ts";
+import { leaseDelayMs, longestTermMs } from "../../../core/cluster/leases.ts";
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import type { Answer, ClusterState, Placement } from "../../../core/cluster/state.ts";
 import { hooksOf } from "../../../core/feature.ts";
@@ -339,9 +339,9 @@ const notFound = (unit: string): Answer => refused("dataset-not-found", `no such
 
 /** A machine that is only cut off serves its clients until its lease or hold, the delay and the grace period have passed. */
 function servedUntil(state: ClusterState, placement: Placement, silentAt: number): number {
-  const { hold, granted, leaseInForce = state.lease } = state.machines.get(placement.machine) ?? {};
+  const { hold, granted = null, leaseInForce = state.lease } = state.machines.get(placement.machine) ?? {};
   const [termMs, graceMs] = supports(state, "loss-during-lease")
-    ? [Math.max(leaseInForce.ttlMs, granted?.termMs ?? 0), leaseInForce.graceMs]
+    ? [longestTermMs({ leaseInForce, granted }), leaseInForce.graceMs]
     : [0, 0];
   return Math.max(silentAt + termMs, hold?.until ?? 0) + leaseDelayMs(state, placement) + graceMs;
 }

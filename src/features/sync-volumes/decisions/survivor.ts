@@ -3,6 +3,7 @@
 // Nothing can prove that its copy is complete. When a disk fails, DRBD goes on acknowledging writes from the other disk, and the
 // failed one cannot record that. The leader records it soon afterwards, which limits what the copy can lack.
 
+import { longestTermMs } from "../../../core/cluster/leases.ts";
 import { supports } from "../../../core/format.ts";
 import { failoverDelayMs } from "../../../core/schedule/exclusive.ts";
 import type { View } from "../../../core/schedule/view.ts";
@@ -18,9 +19,13 @@ export function recordDiskError(
   seen: Observations,
 ): Transition | undefined {
   const own = currentReport(volume, volume.primary, seen);
-  if (!own || volume.isUnconfirmed || !supports(state, "volume-disk-errors")) return undefined;
-  if (volume.hasDiskError) return isMirroring(own) ? { hasDiskError: false } : undefined;
-  return own.mount !== "no" && isUnreadable(own) ? { hasDiskError: true } : undefined;
+  if (volume.isUnconfirmed || !supports(state, "volume-disk-errors")) return undefined;
+  if (volume.hasDiskError) return own && isMirroring(own) ? { hasDiskError: false } : undefined;
+  const witness = currentReport(volume, volume.secondary, seen);
+  const hasFailed = own
+    ? own.mount !== "no" && isUnreadable(own)
+    : witness?.isPeerPrimary && witness.peerDisk === "failed";
+  return hasFailed ? { hasDiskError: true } : undefined;
 }
 
 /** A machine signals a disk error at once. This allows for a lost signal and the next regular report. */
@@ -31,12 +36,23 @@ const BOOT_MS = 60_000;
 /** The period of writes that the survivor may lack. Undefined in any other situation, and if no limit is known. */
 export function survivorRiskMs(view: View, volume: SyncVolume, seen: Observations): number | undefined {
   const { state } = view;
-  const { unit, phase, contents, primary } = volume;
+  const { unit, phase, contents, primary, secondary } = volume;
   if (phase !== "mirrored" || contents !== "inside" || volume.isUnconfirmed) return undefined;
   if (volume.hasDiskError || state.maintenance || !supports(state, "volume-disk-errors")) return undefined;
   if (currentReport(volume, primary, seen)?.disk !== "unverified") return undefined;
-  // A service whose machine cannot report runs until its lease ends.
-  return REPORT_MS + state.lease.ttlMs + failoverDelayMs(view, unit);
+  // The survivor has had a new lease since its return, so only the other machine's record may still show a longer one.
+  const riskMs =
+    REPORT_MS +
+    Math.max(...[primary, secondary ?? primary].map(({ machine }) => unreportedMs(view, unit, machine)));
+  return Number.isFinite(riskMs) ? riskMs : undefined;
+}
+
+/** For how long a service can run on a machine that cannot report. */
+function unreportedMs(view: View, unit: string, id: string): number {
+  const record = view.state.machines.get(id) ?? view.state.leftLeases.get(id);
+  if (!record || record.hold) return Infinity;
+  const { leaseInForce } = record;
+  return longestTermMs(record) + failoverDelayMs(view, unit, leaseInForce) + leaseInForce.graceMs;
 }
 
 /** Whether an explicit MaxDataLoss= takes the place of the operator's consent now. */
