@@ -76,6 +76,7 @@ const parts: Readonly<Record<string, Bench>> = {
   ...copiesParts,
   ...drbdMemory,
   "dataset-1": dataset(1),
+  "dataset-sizes": dataset(1, 10),
   "dataset-replication": replication,
   "dataset-sync": syncVolume,
   "postgresql-alone": postgresqlAlone,

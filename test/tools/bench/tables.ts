@@ -82,7 +82,7 @@ export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
       spread("Flotilla: share of the set-up by hand"),
     ],
   ],
-  "bench dataset --runs 2": ({ median }) => [
+  "bench dataset-sizes --runs 2": ({ median }) => [
     ["Database", "Snapshot's pause", "Sent", "Move", "Failover without recovery"],
     ...["empty", "1 GB", "10 GB"].map((size) => [
       size,
