@@ -2,9 +2,11 @@ import { execFileSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { appendFileSync, cpSync, readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import { isAcceptableLoss } from "../../../src/features/datasets/decisions/data-loss.ts";
+import type { ReadyAnswer } from "../../../src/features/readiness/routes.ts";
 import { poolPackages } from "../../e2e/fixtures/pool.ts";
 import { openReader } from "../docs/reader.ts";
-import { areAllReady, openCluster } from "../rig/cluster.ts";
+import { areAllReady, type Cluster, openCluster } from "../rig/cluster.ts";
 import { buildContainerRoot, buildRepository } from "../rig/image.ts";
 import { installPackages } from "../rig/install.ts";
 import { prepareBootstrap } from "../rig/operator.ts";
@@ -19,6 +21,7 @@ import { headline, say, show, until } from "./telling.ts";
 // release, a slow migration, a firewall reload, a move, power cuts and a restore.
 
 const PROJECT = "blog.service";
+const SIDECAR = "blog-exporter.service";
 /** The default: five intervals. */
 const MAX_LOSS_S = 300;
 /** Each step begins with posts that no snapshot has yet. */
@@ -36,6 +39,16 @@ async function prepareDirectory(rig: Rig, directory: string, password: string): 
   // The rig's client expects this name.
   const file = `${directory}/cluster.toml`;
   writeFileSync(file, readFileSync(file, "utf8").replace(/^name = .*/m, 'name = "rig"'));
+}
+
+/** `ready` fails for as long as the sidecar crashes, so the details of its answer decide then. */
+async function isProtected(cluster: Cluster): Promise<boolean> {
+  const { code, stdout } = await cluster.ctl(["ready", "--json"]);
+  if (code === 0 || stdout === "") return code === 0;
+  const { machines, failing }: ReadyAnswer = JSON.parse(stdout);
+  const group = machines.flatMap(({ groups }) => groups).find(({ units }) => units.includes(PROJECT));
+  if (failing[0]?.unit !== SIDECAR || !group?.to) return false;
+  return !group.obstacles?.length && group.data.every(isAcceptableLoss);
 }
 
 export async function play(): Promise<Outcome> {
@@ -74,8 +87,7 @@ export async function play(): Promise<Outcome> {
       throw new Error(`${error.message}: ${author.lastError()}`);
     });
   };
-  const untilProtected = () =>
-    until("the project would survive", async () => (await cluster.ctl(["ready"])).code === 0, RECOVERY_MS);
+  const untilProtected = () => until("the project would survive", () => isProtected(cluster), RECOVERY_MS);
 
   let inconsistent = 0;
   /** `lossS` is the time from the first post that was lost to the beginning of the step. */
@@ -113,7 +125,7 @@ export async function play(): Promise<Outcome> {
     // The exit status depends on whether the sidecar has crashed by then.
     const { stdout, stderr } = await cluster.ctl(["apply", directory]);
     say(stdout + stderr);
-    if (!(await cluster.unit("blog-exporter.service"))) throw new Error("the sidecar was not submitted");
+    if (!(await cluster.unit(SIDECAR))) throw new Error("the sidecar was not submitted");
   });
   if ((await startOfDatabase()) !== firstStart) throw new Error("the database was restarted");
   const move = await measure("A move", () => run("move", PROJECT));

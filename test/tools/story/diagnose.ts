@@ -3,7 +3,7 @@ import type { Rig } from "../rig/rig.ts";
 import { headline, say } from "./telling.ts";
 
 const COMMAND_LIMIT_MS = 30_000;
-const CLUSTER_COMMANDS = ["cluster status", "list-machines", "list-units", "events --since=10m"];
+const CLUSTER_COMMANDS = ["cluster status", "ready", "list-machines", "list-units", "events --since=10m"];
 const MACHINE_COMMANDS = [
   "systemctl list-jobs",
   "systemctl --failed",
