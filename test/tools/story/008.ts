@@ -22,7 +22,7 @@ import { headline, say, show, until } from "./telling.ts";
 
 const PROJECT = "blog.service";
 const SIDECAR = "blog-exporter.service";
-/** The default: five intervals. */
+/** The default of MaxDataLoss=. */
 const MAX_LOSS_S = 300;
 /** Each step begins with posts that no snapshot has yet. */
 const POSTS_BETWEEN_STEPS = 10;
