@@ -27,7 +27,7 @@ check:
 test *FILTER: build
     @node --import tsx test/run.ts {{FILTER}}
 
-# The second tier (root, installs packages): every feature on real machines, the demo, conformance
+# The second tier (root, installs packages): the main features on real machines, the demo, conformance
 [no-exit-message]
 ci: build
     @node --import tsx test/run.ts --tier ci

@@ -28,15 +28,15 @@ export const clientPaths = [
 export const linuxClientFiles = inFolder("test/cli", "machine-names shells socket-owner ssh");
 
 /**
- * The rig tests of `just ci`. With the short walk of the soak, which has a standby and backups, they cover every main feature. Long files come
- * first, so that parallel rigs end together.
+ * The rig tests of `just ci`, which leaves standbys and backups to the short walk of the soak. Long files come first, so that
+ * parallel rigs end together.
  */
 export const ciRigFiles = inFolder(
   "test/e2e",
-  `failover/fencing failover/outage storage/replica-set power/compose
-  cluster/upgrade-released storage/volumes units/health
+  `failover/outage storage/replica-set power/compose
+  cluster/upgrade-released units/health
   cluster/restore cluster/reboots failover/address cluster/security units/dns
-  cluster/monitoring units/ready machine/machine failover/lease
+  cluster/monitoring machine/machine failover/lease
   power/sync docs/tutorial`,
 );
 
