@@ -15,6 +15,7 @@ import { doBackup } from "../../../src/features/datasets/scripts/backup.ts";
 import { systemClock } from "../../../src/util/clock.ts";
 import { silentLog } from "../../../src/util/log.ts";
 import { command } from "../../tools/rig/command.ts";
+import { waitUntil } from "../../tools/rig/process.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";
 
@@ -51,12 +52,7 @@ const errorOf = (work: Promise<unknown>) =>
     (error) => error,
   );
 
-async function until(what: string, isTrue: () => boolean | Promise<boolean>): Promise<void> {
-  for (let waitedMs = 0; !(await isTrue()); waitedMs += 20) {
-    assert.ok(waitedMs < 60_000, what);
-    await sleep(20);
-  }
-}
+const until = (what: string, isTrue: () => boolean | Promise<boolean>) => waitUntil(60_000, what, isTrue);
 
 async function withLink(user: string, work: (link: MachineLink) => Promise<void>): Promise<void> {
   const link = await connect({ target: target(user) });
