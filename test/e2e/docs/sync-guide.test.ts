@@ -3,13 +3,12 @@ import { test } from "uvu";
 import { skipFileIf } from "../../needs.ts";
 import { openReader, stepsOfPage } from "../../tools/docs/reader.ts";
 import { openRig, rigAvailable } from "../../tools/rig/rig.ts";
-import { prepareUml, umlPackages } from "../../tools/rig/uml.ts";
+import { umlPackages } from "../../tools/rig/uml.ts";
 
 skipFileIf(rigAvailable());
-await prepareUml(console.log, { uml: "testing" });
 const rig = await openRig({
   ...{ name: "test-sync-guide", machines: 3, diskGb: 8 },
-  ...{ kernels: ["own", "own", "own"], uml: "testing", hasNode: true },
+  ...{ kernels: ["own", "own", "own"], hasNode: true },
   packages: [...umlPackages, "drbd-utils", "xfsprogs", "wireguard-tools"],
 });
 test.after(() => rig.down());

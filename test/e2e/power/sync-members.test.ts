@@ -6,7 +6,7 @@ import { bootstrapCluster, openCluster, setLeading } from "../../tools/rig/clust
 import { installPackages } from "../../tools/rig/install.ts";
 import { hostPodman, podmanPackages, useOwnPodmanStorage } from "../../tools/rig/podman.ts";
 import { openRig, rigAvailable } from "../../tools/rig/rig.ts";
-import { prepareUml, umlPackages } from "../../tools/rig/uml.ts";
+import { umlPackages } from "../../tools/rig/uml.ts";
 import { until } from "../../tools/story/telling.ts";
 import { describeSyncCluster, SYNC_LIMIT_MS } from "../fixtures/sync-cluster.ts";
 import { audit, untilWriting, WRITER, writerUnit } from "../fixtures/sync-writer.ts";
@@ -14,11 +14,10 @@ import { audit, untilWriting, WRITER, writerUnit } from "../fixtures/sync-writer
 // The layout that init creates: three machines that are also the members. The kernel has neither WireGuard nor Podman's NAT.
 
 skipFileIf(rigAvailable());
-await prepareUml(console.log, { uml: "testing" });
 await installPackages(console.log, [hostPodman]);
 const rig = await openRig({
   ...{ name: "test-sync-members", machines: 3, diskGb: 8, releases: ["trixie"] },
-  ...{ kernels: ["own", "own", "own"], uml: "testing", hasNode: true },
+  ...{ kernels: ["own", "own", "own"], hasNode: true },
   packages: [...umlPackages, "drbd-utils", "xfsprogs", ...podmanPackages, "busybox-static"],
 });
 useOwnPodmanStorage(rig);

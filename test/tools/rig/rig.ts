@@ -34,7 +34,7 @@ import { makeQemuDisk, type QemuOptions, qemuChassis, qemuPackages } from "./qem
 import { ownerOf, removeAbandonedRigs, removeRig, rigDirectory } from "./remove.ts";
 import { removeRootDisk, rootImageOf } from "./root-disk.ts";
 import { openStorage, type Storage } from "./storage.ts";
-import { makeUmlDisk, type UmlOptions, umlChassis } from "./uml.ts";
+import { makeUmlDisk, prepareUml, type UmlOptions, umlChassis } from "./uml.ts";
 import { createWorkstation, workstationPrefix } from "./workstation.ts";
 
 export { rigAvailable } from "./available.ts";
@@ -79,7 +79,7 @@ export interface RigOptions extends UmlOptions {
   readonly bootClockOffsetsS?: readonly number[];
   /**
    * Whose kernel each machine runs on, m1 first: the host's, unless said otherwise. Those with a kernel of their own boot in
-   * some 20 s, want `umlPackage` on the host if "own", and see neither `binds` nor the shared storage.
+   * some 20 s, and see neither `binds` nor the shared storage.
    */
   readonly kernels?: readonly Kernel[];
   /** Settings of the machines on Debian's kernel, m1 first. */
@@ -205,7 +205,7 @@ function assemble(plan: Plan): Rig {
     const common = { directory: machineDirectory, fullName: `fl${number}${slot}`, name };
     const guest = { ...common, address, keyFile, knownHostsFile };
     const chassis = {
-      own: () => umlChassis({ ...guest, uml: options.uml, hasNode: options.hasNode }),
+      own: () => umlChassis({ ...guest, hasNode: options.hasNode }),
       debian: () => qemuChassis({ ...guest, ...options.qemu?.[index] }),
       host: () =>
         nspawnChassis({
@@ -293,6 +293,7 @@ export async function openRig(options: RigOptions): Promise<Rig> {
     writePidFile(`${directory}/owner.pid`, process.pid);
     for (let index = 0; index < machines; index++)
       await buildBase(say, releaseOf(kept, index), allPackages(kept, index));
+    if (options.kernels?.includes("own")) await prepareUml(say);
     const number = claimNumber(name, options.subnet);
     const subnet = options.subnet ?? subnetOf(number);
     writeFileSync(`${directory}/rig.json`, JSON.stringify({ number, subnet, options: kept } satisfies Plan));
@@ -307,7 +308,6 @@ export async function openRig(options: RigOptions): Promise<Rig> {
       withKernels.map((machine) =>
         (machine.kernel === "own" ? makeUmlDisk : makeQemuDisk)({
           ...machine,
-          uml: options.uml,
           hasNode: options.hasNode,
           baseImage: imageOf(kept, rig.machines.indexOf(machine)),
         }),

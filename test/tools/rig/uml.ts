@@ -20,22 +20,18 @@ import { rootImageOf } from "./root-disk.ts";
 // Machines with a kernel of their own: user-mode-linux, a Linux kernel that is a process of the host. It has what the host's
 // kernel may lack (an NFS client, DRBD), and loses what it had not written when it is killed.
 
-/** What the host needs for them, beside what every rig needs. */
-export const umlPackage = { name: "user-mode-linux", provides: "linux.uml" } as const;
 /** The Debian package that loads its modules: for `packages` of a rig that has such machines. */
 export const umlPackages = ["kmod"] as const;
 
 export interface UmlOptions {
-  /** The default is the host's package. The kernel of Debian's testing release starts processes about twice as fast as 6.1. */
-  readonly uml?: "testing" | undefined;
   /** The guests get the host's Node, and the memory for a member. */
   readonly hasNode?: boolean | undefined;
 }
 
-/** Unpacks the kernel that `uml` names. */
-export async function prepareUml(say: (line: string) => void, { uml }: UmlOptions): Promise<void> {
-  await installPackages(say, [uml ? { name: "patchelf", provides: "patchelf" } : umlPackage]);
-  if (uml) await buildTestingUml();
+/** The kernel is that of Debian's testing release: 6.1 starts processes half as fast, and panics on processors with AMX. */
+export async function prepareUml(say: (line: string) => void): Promise<void> {
+  await installPackages(say, [{ name: "patchelf", provides: "patchelf" }]);
+  await buildTestingUml();
 }
 
 /** XFS needs 300 MB. */
@@ -119,7 +115,7 @@ export async function makeUmlDisk(
     writeFileSync(`${directory}/${disk}`, "");
     truncateSync(`${directory}/${disk}`, bytes);
   }
-  const modules = `${o.uml ? testingUmlRoot : ""}/usr/lib/uml/modules`;
+  const modules = `${testingUmlRoot}/usr/lib/uml/modules`;
   const make = ["--mount", "bash", "-ec", MAKE_DISK, "make", baseImage, directory, modules];
   await new Promise<void>((resolve, reject) => {
     const child = spawn("unshare", make, { stdio: ["ignore", "ignore", "pipe"] });
@@ -163,7 +159,8 @@ export function umlChassis(
       ...["bash", supervise, directory, portOf(fullName), cgroupsOf(fullName).join(" ")],
       ...["taskset", "--cpu-list", processorFor(address)],
       ...[
-        ...(o.uml ? [`${testingUmlRoot}/usr/bin/linux.uml`, "seccomp=on"] : ["linux.uml"]),
+        `${testingUmlRoot}/usr/bin/linux.uml`,
+        "seccomp=on",
         `umid=${fullName}`,
         `uml_dir=${directory}/`,
         `mem=${o.hasNode ? "1G" : "512M"}`,

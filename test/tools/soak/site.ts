@@ -6,7 +6,7 @@ import { type Release, releasesAsked } from "../rig/image.ts";
 import { installPackages } from "../rig/install.ts";
 import { hostPodman, openPodmanRig, useOwnPodmanStorage } from "../rig/podman.ts";
 import { type Machine, openRig, type Rig, type RigOptions } from "../rig/rig.ts";
-import { umlPackage, umlPackages } from "../rig/uml.ts";
+import { umlPackages } from "../rig/uml.ts";
 import { type Alerts, receiveAlerts } from "./alerts.ts";
 import { startWriting } from "./clients.ts";
 import { engines } from "./engines.ts";
@@ -112,7 +112,6 @@ export async function openSite(setup: Setup, options: SiteOptions): Promise<Site
   const { say, note, report } = options;
   const { packages = [], ...special } = hardware[setup.storage] ?? {};
   const hasOwnKernels = special.kernels !== undefined;
-  if (hasOwnKernels) await installPackages(say, [umlPackage]);
   if (setup.isCompose) await installPackages(say, [hostPodman]);
   const release = setup.isCompose ? "trixie" : options.postgresql && postgresqlReleases[options.postgresql];
   const releases = release ? [release] : releasesAsked();

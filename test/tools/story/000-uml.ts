@@ -1,8 +1,7 @@
 import { mkdirSync } from "node:fs";
 import { areAllReady, bootstrapCluster, type Cluster, type CommandResult } from "../rig/cluster.ts";
-import { installPackages } from "../rig/install.ts";
 import { type Machine, openRig, type Rig } from "../rig/rig.ts";
-import { umlPackage, umlPackages } from "../rig/uml.ts";
+import { umlPackages } from "../rig/uml.ts";
 import type { Outcome } from "./main.ts";
 import { exportDirectory, isNasUp } from "./nas.ts";
 import {
@@ -40,7 +39,6 @@ interface Stage {
 
 async function raise(): Promise<Stage> {
   headline("m1 is the NAS, and the cluster's member; m2 and m3 have kernels of their own (user-mode-linux)");
-  await installPackages(say, [umlPackage]);
   const rig = await openRig({
     ...{ name: process.env["FLOTILLA_RIG"] ?? "story", machines: 3, packages: PACKAGES, say },
     ...{ kernels: ["host", "own", "own"], nspawnArguments: [["--system-call-filter=open_by_handle_at"]] },

@@ -1,9 +1,8 @@
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { areAllReady, bootstrapCluster, type Cluster } from "../rig/cluster.ts";
-import { installPackages } from "../rig/install.ts";
 import { type Machine, openRig } from "../rig/rig.ts";
-import { umlPackage, umlPackages } from "../rig/uml.ts";
+import { umlPackages } from "../rig/uml.ts";
 import type { Outcome } from "./main.ts";
 import { headline, say, show, until } from "./telling.ts";
 
@@ -52,7 +51,6 @@ interface Stage {
 
 async function raise(): Promise<Stage> {
   headline("m1 is the cluster's member; m2 and m3 (user-mode-linux) mirror a disk");
-  await installPackages(say, [umlPackage]);
   const rig = await openRig({
     ...{ name: process.env["FLOTILLA_RIG"] ?? "story", machines: 3, say },
     ...{ packages: [...umlPackages, "drbd-utils"], kernels: ["host", "own", "own"] },
