@@ -55,6 +55,8 @@ export async function startPatroni(machines: readonly Machine[], programs: strin
       await machine.exec("sh", "-c", 'printf %s "$1" >"$0"', path, text);
     await machine.exec("install", "-d", "-o", "postgres", "/srv/local/patroni");
     await machine.exec("systemctl", "enable", "--now", ...UNITS);
+    // The first power cut may come before the kernel has written these files.
+    await machine.sync();
   }
   const control = (...args: string[]) => machines[0].exec("patronictl", "-c", CONFIGURATION, ...args);
   const members = async () =>
@@ -63,9 +65,16 @@ export async function startPatroni(machines: readonly Machine[], programs: strin
   const isInSync = async () =>
     (await members()).filter(({ lag, state }) => state === "running" && lag < 2 ** 20).length === 2 &&
     (await withRole("sync_standby")) !== undefined;
+  const withJournals = async (error: Error): Promise<never> => {
+    const journals = await Promise.all(
+      machines.map(({ exec }) => exec("journalctl", "-bn60", "-ubench-*").catch(String)),
+    );
+    throw new Error([error.message, ...journals].join("\n"));
+  };
   return {
     // The API does not answer while Patroni starts.
-    untilInSync: () => waitUntil(180_000, "Patroni has two standbys", () => isInSync().catch(() => false)),
+    untilInSync: () =>
+      waitUntil(180_000, "Patroni has two standbys", () => isInSync().catch(() => false)).catch(withJournals),
     switchover: async () => control("switchover", "--force", "--candidate", await withRole("sync_standby")),
     tune: () => control("edit-config", "--force", ...TUNED.flatMap((setting) => ["--set", setting])),
     stop: () =>
