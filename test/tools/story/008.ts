@@ -47,8 +47,8 @@ async function isProtected(cluster: Cluster): Promise<boolean> {
   if (code === 0 || stdout === "") return code === 0;
   const { machines, failing }: ReadyAnswer = JSON.parse(stdout);
   const group = machines.flatMap(({ groups }) => groups).find(({ units }) => units.includes(PROJECT));
-  if (failing[0]?.unit !== SIDECAR || !group?.to) return false;
-  return !group.obstacles?.length && group.data.every(isAcceptableLoss);
+  if (failing.length !== 1 || failing[0]?.unit !== SIDECAR || !group?.to) return false;
+  return group.mounts.length === 0 && !group.obstacles?.length && group.data.every(isAcceptableLoss);
 }
 
 export async function play(): Promise<Outcome> {
