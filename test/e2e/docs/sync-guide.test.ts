@@ -3,13 +3,12 @@ import { test } from "uvu";
 import { skipFileIf } from "../../needs.ts";
 import { openReader, stepsOfPage } from "../../tools/docs/reader.ts";
 import { openRig, rigAvailable } from "../../tools/rig/rig.ts";
-import { umlPackages } from "../../tools/rig/uml.ts";
 
 skipFileIf(rigAvailable());
 const rig = await openRig({
   ...{ name: "test-sync-guide", machines: 3, diskGb: 8 },
   ...{ kernels: ["own", "own", "own"], hasNode: true },
-  packages: [...umlPackages, "drbd-utils", "xfsprogs", "wireguard-tools"],
+  packages: ["drbd-utils", "xfsprogs", "wireguard-tools"],
 });
 test.after(() => rig.down());
 

@@ -6,7 +6,6 @@ import { bootstrapCluster, openCluster, setLeading } from "../../tools/rig/clust
 import { installPackages } from "../../tools/rig/install.ts";
 import { hostPodman, podmanPackages, useOwnPodmanStorage } from "../../tools/rig/podman.ts";
 import { openRig, rigAvailable } from "../../tools/rig/rig.ts";
-import { umlPackages } from "../../tools/rig/uml.ts";
 import { until } from "../../tools/story/telling.ts";
 import { describeSyncCluster, SYNC_LIMIT_MS } from "../fixtures/sync-cluster.ts";
 import { audit, untilWriting, WRITER, writerUnit } from "../fixtures/sync-writer.ts";
@@ -18,7 +17,7 @@ await installPackages(console.log, [hostPodman]);
 const rig = await openRig({
   ...{ name: "test-sync-members", machines: 3, diskGb: 8, releases: ["trixie"] },
   ...{ kernels: ["own", "own", "own"], hasNode: true },
-  packages: [...umlPackages, "drbd-utils", "xfsprogs", ...podmanPackages, "busybox-static"],
+  packages: ["drbd-utils", "xfsprogs", ...podmanPackages, "busybox-static"],
 });
 useOwnPodmanStorage(rig);
 await bootstrapCluster(rig, undefined, {}, "private_network = true\n[lease]\nttl_ms = 15000\n");

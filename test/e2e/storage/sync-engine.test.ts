@@ -7,14 +7,13 @@ import { renderArgument } from "../../../src/template/settings.ts";
 import { shellScript } from "../../../src/util/shell-script.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";
-import { umlPackages } from "../../tools/rig/uml.ts";
 import { until } from "../../tools/story/telling.ts";
 
 // Drives engine.sh in the leader's place, on real DRBD. Each case begins with a new volume, mirrored from m1 to m2, and a writer.
 
 const rig = await openTestRig(import.meta.url, {
   ...{ machines: 3, diskGb: 8, kernels: ["own", "own", "own"] },
-  packages: [...umlPackages, "drbd-utils", "xfsprogs"],
+  packages: ["drbd-utils", "xfsprogs"],
 });
 const [m1, m2, m3] = rig.machines as [Machine, Machine, Machine];
 

@@ -34,7 +34,7 @@ import { makeQemuDisk, type QemuOptions, qemuChassis, qemuPackages } from "./qem
 import { ownerOf, removeAbandonedRigs, removeRig, rigDirectory } from "./remove.ts";
 import { removeRootDisk, rootImageOf } from "./root-disk.ts";
 import { openStorage, type Storage } from "./storage.ts";
-import { makeUmlDisk, prepareUml, type UmlOptions, umlChassis } from "./uml.ts";
+import { makeUmlDisk, prepareUml, type UmlOptions, umlChassis, umlPackages } from "./uml.ts";
 import { createWorkstation, workstationPrefix } from "./workstation.ts";
 
 export { rigAvailable } from "./available.ts";
@@ -112,6 +112,8 @@ interface Plan {
 
 const allPackages = ({ packages = [], profile, kernels }: Plan["options"], index: number): string[] => [
   ...(kernels?.[index] === "debian" ? qemuPackages : []),
+  // Also on the other machines, so that the rig needs only one image.
+  ...(kernels?.includes("own") ? umlPackages : []),
   ...packages,
   ...packagesOf(profile),
 ];

@@ -6,7 +6,6 @@ import { type Release, releasesAsked } from "../rig/image.ts";
 import { installPackages } from "../rig/install.ts";
 import { hostPodman, openPodmanRig, useOwnPodmanStorage } from "../rig/podman.ts";
 import { type Machine, openRig, type Rig, type RigOptions } from "../rig/rig.ts";
-import { umlPackages } from "../rig/uml.ts";
 import { type Alerts, receiveAlerts } from "./alerts.ts";
 import { startWriting } from "./clients.ts";
 import { engines } from "./engines.ts";
@@ -70,7 +69,7 @@ const hardware: Partial<Record<Storage, Partial<RigOptions>>> = {
   drbd: {
     machines: 5,
     kernels: ["host", "host", "host", "own", "own"],
-    packages: [...umlPackages, "drbd-utils"],
+    packages: ["drbd-utils"],
   },
 };
 

@@ -1,7 +1,6 @@
 import { mkdirSync } from "node:fs";
 import { areAllReady, bootstrapCluster, type Cluster, type CommandResult } from "../rig/cluster.ts";
 import { type Machine, openRig, type Rig } from "../rig/rig.ts";
-import { umlPackages } from "../rig/uml.ts";
 import type { Outcome } from "./main.ts";
 import { exportDirectory, isNasUp } from "./nas.ts";
 import {
@@ -28,7 +27,7 @@ const AIM_S = 19;
 /** A kernel in a process answers late while the host is busy: the usual 2.4 s would end leases of machines that are fine. */
 const LEASE = "[lease]\nttl_ms = 15000\n\n";
 /** What statd, netbase and the server itself come in. */
-const PACKAGES = [...umlPackages, "netbase", "nfs-common", "nfs-ganesha", "nfs-ganesha-vfs"];
+const PACKAGES = ["netbase", "nfs-common", "nfs-ganesha", "nfs-ganesha-vfs"];
 
 interface Stage {
   readonly rig: Rig;

@@ -2,7 +2,6 @@ import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { areAllReady, bootstrapCluster, type Cluster } from "../rig/cluster.ts";
 import { type Machine, openRig } from "../rig/rig.ts";
-import { umlPackages } from "../rig/uml.ts";
 import type { Outcome } from "./main.ts";
 import { headline, say, show, until } from "./telling.ts";
 
@@ -53,7 +52,7 @@ async function raise(): Promise<Stage> {
   headline("m1 is the cluster's member; m2 and m3 (user-mode-linux) mirror a disk");
   const rig = await openRig({
     ...{ name: process.env["FLOTILLA_RIG"] ?? "story", machines: 3, say },
-    ...{ packages: [...umlPackages, "drbd-utils"], kernels: ["host", "own", "own"] },
+    ...{ packages: ["drbd-utils"], kernels: ["host", "own", "own"] },
   });
   const workers = rig.machines.filter(({ kernel }) => kernel === "own");
   for (const worker of workers)
