@@ -15,9 +15,11 @@ below() {                                  # the descendants of pid $1
 }
 cut() {                                    # ends the connections "pid:started ...": sshd and everything below it, which may hold unread orders
   local x i doomed=
+  trap '' HUP TERM                         # a shutdown sends both, and would wait 90 s for an sshd that was left suspended
   for x; do alive $x && kill -STOP ${x%:*} && doomed+=" $x"; done
   for x in $doomed; do below ${x%:*}; done
   for x in $doomed; do [ ${x%:*} != $$ ] && alive $x && kill -KILL ${x%:*}; done
+  trap - HUP TERM
   for x in $doomed; do
     for ((i = 0; i < 1000; i++)); do [ ${x%:*} != $$ ] && alive $x || continue 2; read -r -t 0.005 -u $quiet; done
     return 1
@@ -69,7 +71,10 @@ done
 echo "$carrier" >$D/conn/latest || die write
 exec {lock}>&-
 
-leave() { cut $carrier; }                  # no channel outlives its session
+leave() {                                  # no channel outlives its session
+  local IFS=$' \t\n'                       # after a signal, the trap inherits the IFS of the interrupted read
+  cut $carrier
+}
 trap leave EXIT
 registered() {
   local c e s

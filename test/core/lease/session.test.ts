@@ -15,6 +15,7 @@ import { createInterface } from "node:readline";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { sessionScript } from "../../../src/core/lease/session.ts";
+import { waitUntil } from "../../tools/rig/process.ts";
 
 // The script as a plain process, in directories of its own, below a copy of bash that is called sshd.
 const test = suite("session");
@@ -44,8 +45,8 @@ function connect(...words: readonly string[]): Session {
   return session;
 }
 
-function prepare(): Session {
-  const child = spawn(sshd, ["-c", 'bash -c "$0" flotilla-session; exit 0', script]);
+function prepare(prelude = ""): Session {
+  const child = spawn(sshd, ["-c", 'bash -c "$0" flotilla-session; exit 0', prelude + script]);
   open.push(child);
   child.stdin.on("error", () => {});
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
@@ -168,6 +169,31 @@ test("a connection that an earlier release has recorded is cut off too", async (
   assert.equal(await ended, [null, "SIGKILL"]);
   assert.equal(readdirSync(`${run}/conn`), ["latest"]);
   assert.is(await answer(session, "clock"), "ok");
+});
+
+// systemd stops a login session with both signals, and then waits 90 s for a suspended process.
+for (const signal of ["TERM", "HUP"])
+  test(`SIG${signal} leaves no sshd suspended, at a registration or at the end of a session`, async () => {
+    const first = connect("c1", "7", "1");
+    await first.hello();
+    const second = prepare(
+      `kill() { builtin kill "$@" && { [ $1 != -STOP ] || builtin kill -${signal} $$; }; }\n`,
+    );
+    try {
+      second.child.stdin?.end("c1 7 2\n");
+      for (const { child } of [first, second])
+        await waitUntil(limitMs, "sshd is killed", () => child.signalCode === "SIGKILL");
+    } finally {
+      for (const { child } of [first, second]) child.kill("SIGCONT");
+    }
+  });
+
+test("SIGTERM ends a session that has replaced another, together with its sshd", async () => {
+  await connect("c1", "7", "1").hello();
+  const { child, hello } = connect("c1", "7", "2");
+  await hello();
+  process.kill(Number.parseInt(readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8"), 10));
+  await waitUntil(limitMs, "sshd is killed", () => child.signalCode === "SIGKILL");
 });
 
 test("a snapshot that was asked for on a machine is forgotten there when its restore unit leaves", async () => {
