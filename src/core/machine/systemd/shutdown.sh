@@ -9,6 +9,7 @@ exec 3> >(exec 4<&0
   done >/dev/null 2>&1 &)
 exec 6>&1
 listen() {
+  echo subscribing
   exec 5< <(exec busctl --match="type='signal',sender='@LOGIND@',member='PrepareForShutdown'" monitor 2>&1 >&6)
   monitor=$!
   read -r -u 5

@@ -37,6 +37,7 @@ export async function delayShutdown(connection: Connection): Promise<Shutdown> {
   channel.stderr.resume();
   let listener: (isComing: boolean) => void = () => {};
   let isComing: boolean | undefined;
+  let hasSignal = false;
   const malformed = () =>
     connection.life.end(
       new FlotillaError("shutdown-malformed", "busctl printed a line that is too long", {
@@ -48,8 +49,11 @@ export async function delayShutdown(connection: Connection): Promise<Shutdown> {
     readLines(
       channel,
       (line) => {
-        const [, word] = /^(?:b | *BOOLEAN )(true|false);?$/.exec(line) ?? [];
-        if (word === undefined) return;
+        if (line === "subscribing") hasSignal = false;
+        const [, type, word] = /^ *(b|BOOLEAN) (true|false);?$/.exec(line) ?? [];
+        // Separate processes print the property ("b") and the signals, so an outdated property can follow a signal.
+        if (word === undefined || (type === "b" && hasSignal)) return;
+        hasSignal = type === "BOOLEAN";
         const before = isComing;
         isComing = word === "true";
         if (before === undefined) resolve();

@@ -21,7 +21,7 @@ program(
   "busctl",
   `[ -e bus ] || exit 1
 case $* in
-  *get-property*) echo "b $(<bus)" ;;
+  *get-property*) while [ -e slow ]; do sleep 0.02; done; echo "b $(<bus)" ;;
   *) echo listening >&2; echo x >>listened
     while [ -e bus ]; do [ -e signal ] && rm signal && echo '  BOOLEAN true;'; sleep 0.02; done ;;
 esac`,
@@ -48,7 +48,8 @@ function connection(): Connection {
 }
 
 test.before.each(() => {
-  for (const name of ["bus", "signal", "listened", "locks"]) rmSync(`${directory}/${name}`, { force: true });
+  for (const name of ["bus", "signal", "slow", "listened", "locks"])
+    rmSync(`${directory}/${name}`, { force: true });
 });
 test.after(() => rmSync(directory, { recursive: true }));
 
@@ -73,6 +74,18 @@ test("after a restart of the bus a shutdown is heard, and one that began meanwhi
   assert.is(read("locks"), "held\n");
   shutdown.allowShutdown();
   await waitUntil(1_000, "the lock is given up", () => read("locks") === "held\nfree\n");
+});
+
+test("a signal is not undone by an earlier reading of the property that is printed after it", async () => {
+  writeFileSync(`${directory}/bus`, "false");
+  for (const name of ["slow", "signal"]) writeFileSync(`${directory}/${name}`, "");
+  const shutdown = await delayShutdown(connection());
+  assert.is(await shutdown.isLeaving(), true);
+  rmSync(`${directory}/slow`);
+  // The script releases the lock only after it has printed the property.
+  shutdown.allowShutdown();
+  await waitUntil(5_000, "the lock is given up", () => read("locks") === "held\nfree\n");
+  assert.is(await shutdown.isLeaving(), true);
 });
 
 test("where no lock was to be had at first there is one later", async () => {
