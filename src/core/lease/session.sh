@@ -15,11 +15,12 @@ below() {                                  # the descendants of pid $1
 }
 cut() {                                    # ends the connections "pid:started ...": sshd and everything below it, which may hold unread orders
   local x i doomed=
-  trap '' HUP TERM                         # a shutdown sends both, and would wait 90 s for an sshd that was left suspended
+  # A shutdown sends TERM and HUP, and would wait 90 s for an sshd that was left suspended. In bash 5.1, read -t causes ALRM.
+  trap '' ALRM HUP TERM
   for x; do alive $x && kill -STOP ${x%:*} && doomed+=" $x"; done
   for x in $doomed; do below ${x%:*}; done
   for x in $doomed; do [ ${x%:*} != $$ ] && alive $x && kill -KILL ${x%:*}; done
-  trap - HUP TERM
+  trap - ALRM HUP TERM
   for x in $doomed; do
     for ((i = 0; i < 1000; i++)); do [ ${x%:*} != $$ ] && alive $x || continue 2; read -r -t 0.005 -u $quiet; done
     return 1

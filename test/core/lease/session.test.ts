@@ -171,8 +171,8 @@ test("a connection that an earlier release has recorded is cut off too", async (
   assert.is(await answer(session, "clock"), "ok");
 });
 
-// systemd stops a login session with both signals, and then waits 90 s for a suspended process.
-for (const signal of ["TERM", "HUP"])
+// systemd stops a login session with the first two signals, and bash 5.1 times a read with the third.
+for (const signal of ["TERM", "HUP", "ALRM"])
   test(`SIG${signal} leaves no sshd suspended, at a registration or at the end of a session`, async () => {
     const first = connect("c1", "7", "1");
     await first.hello();
