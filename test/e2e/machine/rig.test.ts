@@ -70,6 +70,10 @@ test("root and an ordinary user with sudo come in by ssh, host keys verified", (
   assert.is(ssh(m2, "ops", "sudo", "-n", "id", "-un").stdout, "root\n");
 });
 
+test("a command that is suspended inside the machine still returns", async () => {
+  assert.is(await m1.exec("sh", "-c", "kill -STOP $$; echo resumed"), "resumed\n");
+});
+
 test("boot clocks differ as asked", async () => {
   const upS = async (machine: Machine) => Number.parseFloat(await machine.exec("cat", "/proc/uptime"));
   const [first, second, third] = [await upS(m1), await upS(m2), await upS(m3)];

@@ -21,10 +21,14 @@ function execIn(init: number, argv: readonly string[]): Promise<string> {
   ];
   const args = ["--all", "--root", "--wd", "--target", String(init), "env", "-i", ...environment, ...argv];
   return new Promise((resolve, reject) => {
-    execFile("nsenter", args, { timeout: EXEC_LIMIT_MS, maxBuffer: 64 << 20 }, (error, stdout, stderr) => {
+    const limits = { timeout: EXEC_LIMIT_MS, maxBuffer: 64 << 20 };
+    const child = execFile("nsenter", args, limits, (error, stdout, stderr) => {
+      clearInterval(resuming);
       if (error === null) resolve(stdout);
       else reject(new Error(`${argv.join(" ")}: exit ${error.code}: ${(stderr || stdout).trim()}`));
     });
+    // A shutdown briefly suspends all processes. nsenter then suspends itself, outside the machine, where nothing would resume it.
+    const resuming = setInterval(() => child.kill("SIGCONT"), 1_000);
   });
 }
 
