@@ -231,6 +231,15 @@ function projectsIn({ catalog }: View, group: readonly string[]): Pick<GroupLoss
 
 const refusalOf = (constraint: string, message: string) => ({ machine: null, constraint, message });
 
+/** Whether a group would move with its data, regardless of the health of its units. */
+export const failsOver = (
+  group: Pick<GroupLossView, "to" | "mounts" | "obstacles"> & { readonly data: readonly DataLoss[] },
+): boolean =>
+  group.to !== null &&
+  group.mounts.length === 0 &&
+  !group.obstacles?.length &&
+  group.data.every(isAcceptableLoss);
+
 function viewGroup(
   leading: Leading,
   { units, to, refusals }: GroupLoss,
@@ -264,11 +273,7 @@ function viewGroup(
   );
   const obstacles = [...(start?.obstacles ?? []), ...unchecked, ...withoutRoom];
   const replicas = to === undefined ? replicasLeft(present, units) : undefined;
-  const failsOver =
-    to !== undefined && problems.size === 0 && obstacles.length === 0 && data.every(isAcceptableLoss);
-  return {
-    units,
-    survives: (failsOver || (replicas?.left ?? 0) > 0) && !units.some((unit) => present.failing.has(unit)),
+  const loss = {
     ...start,
     ...(obstacles.length > 0 && { obstacles }),
     replicas,
@@ -277,6 +282,8 @@ function viewGroup(
     data,
     mounts: [...problems].map(([unit, problem]) => ({ unit, problem })),
   };
+  const isFailing = units.some((unit) => present.failing.has(unit));
+  return { units, survives: (failsOver(loss) || (replicas?.left ?? 0) > 0) && !isFailing, ...loss };
 }
 
 /** Without a quorum, no lease is renewed. */

@@ -2,8 +2,7 @@ import { execFileSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { appendFileSync, cpSync, readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { isAcceptableLoss } from "../../../src/features/datasets/decisions/data-loss.ts";
-import type { ReadyAnswer } from "../../../src/features/readiness/routes.ts";
+import { failsOver, type ReadyAnswer } from "../../../src/features/readiness/routes.ts";
 import { poolPackages } from "../../e2e/fixtures/pool.ts";
 import { openReader } from "../docs/reader.ts";
 import { areAllReady, type Cluster, openCluster } from "../rig/cluster.ts";
@@ -47,8 +46,7 @@ async function isProtected(cluster: Cluster): Promise<boolean> {
   if (code === 0 || stdout === "") return code === 0;
   const { machines, failing }: ReadyAnswer = JSON.parse(stdout);
   const group = machines.flatMap(({ groups }) => groups).find(({ units }) => units.includes(PROJECT));
-  if (failing.length !== 1 || failing[0]?.unit !== SIDECAR || !group?.to) return false;
-  return group.mounts.length === 0 && !group.obstacles?.length && group.data.every(isAcceptableLoss);
+  return failing.length === 1 && failing[0]?.unit === SIDECAR && group !== undefined && failsOver(group);
 }
 
 export async function play(): Promise<Outcome> {
