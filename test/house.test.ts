@@ -1,5 +1,6 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
+import { fileURLToPath } from "node:url";
 import { transform } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -10,7 +11,7 @@ import "./member-features.ts";
 
 // The house rules that no linter knows: which way imports run, and what may have effects.
 
-const src = new URL("../src/", import.meta.url).pathname;
+const src = fileURLToPath(new URL("../src/", import.meta.url));
 const files = readdirSync(src, { recursive: true, encoding: "utf8" }).filter((file) => file.endsWith(".ts"));
 
 const resolved = (file: string, path: string): string => relative(src, join(src, dirname(file), path));

@@ -1,5 +1,6 @@
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { served } from "./api/served.ts";
@@ -28,7 +29,7 @@ test("the alert rules and the dashboard ask for metrics that members have", asyn
 });
 
 testUnless(missing("promtool"))("the alert rules fire in the worst cases", () => {
-  const cases = new URL("alerts.test.yml", import.meta.url).pathname;
+  const cases = fileURLToPath(new URL("alerts.test.yml", import.meta.url));
   const { status, stdout, stderr } = spawnSync("promtool", ["test", "rules", cases], { encoding: "utf8" });
   assert.is(status, 0, stdout + stderr);
 });

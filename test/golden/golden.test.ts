@@ -1,12 +1,13 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createSession } from "./transcript.ts";
 
 // Each file is a transcript: `$ command` lines, unit files between `<<` and `>>`, and what came out.
 // `FLOTILLA_UPDATE=1` writes what comes out now; read the difference before you commit it.
-const directory = new URL(".", import.meta.url).pathname;
+const directory = fileURLToPath(new URL(".", import.meta.url));
 
 for (const file of readdirSync(directory).filter((name) => name.endsWith(".txt"))) {
   test(file.replace(/\.txt$/, "").replaceAll("-", " "), () => {

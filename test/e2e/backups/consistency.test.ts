@@ -12,6 +12,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { basename } from "node:path";
+import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { programText } from "../../../src/features/datasets/scripts/program.ts";
@@ -25,7 +26,7 @@ skipFileIf(process.getuid() === 0 ? missing("restic", "mkfs.btrfs", "sqlite3", "
 const hierarchy = execFileSync("findmnt", ["-nt", "cgroup2", "-o", "TARGET"], { encoding: "utf8" }).split(
   "\n",
 )[0];
-const writerProgram = new URL("../fixtures/busy-writer.py", import.meta.url).pathname;
+const writerProgram = fileURLToPath(new URL("../fixtures/busy-writer.py", import.meta.url));
 let [root, data, tag, writers] = ["", "", "", []];
 
 const env = () => ({

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { json } from "node:stream/consumers";
+import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { bootstrapCluster } from "../../tools/rig/cluster.ts";
@@ -56,7 +57,7 @@ test("the leader has the disk reports of all members", async () => {
 });
 
 test("a failover reaches the webhook, and events --follow that was connected to the lost member", async () => {
-  const program = new URL("../../../bin/flotillactl", import.meta.url).pathname;
+  const program = fileURLToPath(new URL("../../../bin/flotillactl", import.meta.url));
   const follower = spawn(process.execPath, [program, "events", "--follow"], {
     env: { XDG_CONFIG_HOME: ownConfig() },
   });

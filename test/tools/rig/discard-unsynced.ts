@@ -1,9 +1,10 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname } from "node:path";
+import { fileURLToPath } from "node:url";
 import { tryCommand } from "./command.ts";
 import { rootImageOf } from "./root-disk.ts";
 
-const script: string = new URL("./discard-unsynced.pl", import.meta.url).pathname;
+const script: string = fileURLToPath(new URL("./discard-unsynced.pl", import.meta.url));
 
 /** Shuts down the file systems at those of `paths` that are on one of `images`, and returns these paths. */
 export function shutDownFileSystems(images: readonly string[], paths: readonly string[]): string[] {

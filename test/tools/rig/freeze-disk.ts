@@ -1,9 +1,10 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { fileURLToPath } from "node:url";
 import type { Machine } from "./machine.ts";
 import { initPid } from "./power.ts";
 
-const script = new URL("./freeze-disk.sh", import.meta.url).pathname;
+const script = fileURLToPath(new URL("./freeze-disk.sh", import.meta.url));
 
 /**
  * Runs `use` while all writes to a machine's own file system hang. A process that waits for it cannot be killed, so the rig could

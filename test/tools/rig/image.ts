@@ -1,6 +1,7 @@
 import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import { buildLayer, layerName } from "./layer.ts";
 import { signal } from "./process.ts";
 
@@ -126,7 +127,7 @@ export async function buildRepository(release: Release, packages: readonly strin
   await buildBase(() => {}, release);
   const base = baseDirectory(release);
   const repository = `${rigHome}/${layerName(base, packages).replace("layer", "packages")}`;
-  const script = new URL("./download-packages.sh", import.meta.url).pathname;
+  const script = fileURLToPath(new URL("./download-packages.sh", import.meta.url));
   if (!existsSync(repository))
     await build(repository, (unfinished) => ["bash", script, base, repository, unfinished, ...packages]);
   return repository;
@@ -156,7 +157,7 @@ export const testingUmlRoot = `${rigHome}/uml-testing`;
 /** Unpacks user-mode-linux from Debian's testing release, once. */
 export async function buildTestingUml(): Promise<void> {
   if (existsSync(testingUmlRoot)) return;
-  const script = new URL("./unpack-uml.sh", import.meta.url).pathname;
+  const script = fileURLToPath(new URL("./unpack-uml.sh", import.meta.url));
   await build(testingUmlRoot, (unfinished) => ["bash", script, testingUmlRoot, unfinished]);
 }
 

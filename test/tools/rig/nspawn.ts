@@ -1,5 +1,6 @@
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import { cgroupsOf } from "./cgroup.ts";
 import type { Chassis } from "./machine.ts";
 import { findWays, loseWay } from "./network.ts";
@@ -10,7 +11,7 @@ import { signal } from "./process.ts";
 const SIGNALS = { poweroff: 38, reboot: 39 } as const;
 const EXEC_LIMIT_MS = 60_000;
 
-const supervise = new URL("./supervise.sh", import.meta.url).pathname;
+const supervise = fileURLToPath(new URL("./supervise.sh", import.meta.url));
 
 /** Runs a program in all namespaces of the process `init`. */
 function execIn(init: number, argv: readonly string[]): Promise<string> {

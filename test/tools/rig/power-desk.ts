@@ -3,6 +3,7 @@ import { constants, copyFileSync, mkdirSync, openSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { Socket } from "node:net";
 import { createInterface } from "node:readline";
+import { fileURLToPath } from "node:url";
 import type { Machine, Rig } from "./rig.ts";
 
 /** Whoever stands in front of a rig's machines and switches them when the agent `fence_rig` asks. */
@@ -14,7 +15,7 @@ export interface PowerDesk {
   close(): void;
 }
 
-const agent = new URL("./fence_rig.sh", import.meta.url).pathname;
+const agent = fileURLToPath(new URL("./fence_rig.sh", import.meta.url));
 
 /** Puts the agent on all machines and serves it, over pipes in the directory that all of them share, partitioned or not. */
 export async function openPowerDesk(rig: Rig): Promise<PowerDesk> {

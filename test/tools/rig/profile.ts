@@ -1,4 +1,5 @@
 import { execFile } from "node:child_process";
+import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
 // A profile is a list of traits. Each changes the clean machine as a hardening guide or a hosting provider would.
@@ -125,7 +126,7 @@ export async function applyTraits(o: {
     ...{ user, port: `${port}`, length: `${length}`, number: `${o.hostNumber}` },
     ...{ private: privatePrefix, public: publicPrefix, host_names: hostNames(o.networks, o.machines) },
   };
-  const script = new URL("./traits.sh", import.meta.url).pathname;
+  const script = fileURLToPath(new URL("./traits.sh", import.meta.url));
   await promisify(execFile)(
     "unshare",
     ["--mount", "--net", "bash", script, o.directory, o.image, ...o.profile],

@@ -1,4 +1,5 @@
 import { execFile } from "node:child_process";
+import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { cgroupsOf } from "./cgroup.ts";
 import { baseImage, buildBase } from "./image.ts";
@@ -21,7 +22,7 @@ export interface QemuOptions {
   readonly kernelArguments?: readonly string[];
 }
 
-const script = (name: string): string => new URL(name, import.meta.url).pathname;
+const script = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
 
 /** Creates the machine's root disk and an empty second disk, /dev/vda. */
 export async function makeQemuDisk(o: {

@@ -7,6 +7,7 @@ import {
   unlinkSync,
   writeFileSync,
 } from "node:fs";
+import { fileURLToPath } from "node:url";
 import { rigAvailable } from "./available.ts";
 import { claimNumber } from "./claim.ts";
 import { ensureKey, prepareDisk } from "./disk.ts";
@@ -129,7 +130,7 @@ const jumpHostImage = ({ releases }: Plan["options"]): string => baseImage(relea
 
 const MOST_MACHINES = 30;
 const DEFAULT_DISK_GB = 64;
-const mountNfs = new URL("./mount.nfs.sh", import.meta.url).pathname;
+const mountNfs = fileURLToPath(new URL("./mount.nfs.sh", import.meta.url));
 
 /** The rigs that this process takes down when it ends. */
 const owned = new Set<string>();

@@ -1,7 +1,8 @@
 import { existsSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import { command } from "./command.ts";
 
-const script: string = new URL("./root-disk.sh", import.meta.url).pathname;
+const script: string = fileURLToPath(new URL("./root-disk.sh", import.meta.url));
 
 export const rootImageOf = (directory: string): string => `${directory}/root.img`;
 

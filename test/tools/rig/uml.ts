@@ -9,6 +9,7 @@ import {
   truncateSync,
   writeFileSync,
 } from "node:fs";
+import { fileURLToPath } from "node:url";
 import { cgroupsOf } from "./cgroup.ts";
 import { tryCommand } from "./command.ts";
 import { buildTestingUml, testingUmlRoot } from "./image.ts";
@@ -38,7 +39,7 @@ export async function prepareUml(say: (line: string) => void): Promise<void> {
 const DATA_DISK_BYTES = 320 * 2 ** 20;
 const EXEC_LIMIT_MS = 60_000;
 
-const supervise = new URL("./supervise-uml.sh", import.meta.url).pathname;
+const supervise = fileURLToPath(new URL("./supervise-uml.sh", import.meta.url));
 
 /**
  * Its address, which networkd would not give to a link that no udev has announced; and a directory of the host, seen as

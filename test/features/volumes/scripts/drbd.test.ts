@@ -12,6 +12,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { drbdDriver } from "../../../../src/features/volumes/scripts.ts";
@@ -23,7 +24,7 @@ const at = { m1: "198.18.163.11", m2: "198.18.163.12" } as const;
 test.before(() => {
   writeFileSync(join(directory, "driver"), drbdDriver);
   for (const program of ["drbdadm", "drbdsetup", "uname"])
-    copyFileSync(new URL("drbd.sh", import.meta.url).pathname, join(directory, program));
+    copyFileSync(fileURLToPath(new URL("drbd.sh", import.meta.url)), join(directory, program));
 });
 test.after(() => rmSync(directory, { recursive: true }));
 test.before.each(() => {

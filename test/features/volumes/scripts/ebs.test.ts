@@ -10,6 +10,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { ebsDriver } from "../../../../src/features/volumes/scripts.ts";
@@ -24,7 +25,7 @@ const machines = { m1: "i-1", m2: "i-2" } as const;
 
 test.before(() => {
   mkdirSync(devices);
-  copyFileSync(new URL("aws.sh", import.meta.url).pathname, join(directory, "aws"));
+  copyFileSync(fileURLToPath(new URL("aws.sh", import.meta.url)), join(directory, "aws"));
   const text = ebsDriver
     .replaceAll("/dev/xvd", `${devices}/xvd`)
     .replaceAll("-b ", "-e ")

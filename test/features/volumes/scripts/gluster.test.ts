@@ -1,6 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, utimesSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
+import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { glusterDriver } from "../../../../src/features/volumes/scripts.ts";
@@ -31,7 +32,7 @@ const ageLog = () => utimesSync(`${directory}/.data.heal`, 1, 1);
 test.before.each(() => {
   directory = mkdtempSync(`${tmpdir()}/gluster-`);
   for (const program of ["gluster", "glusterfs", "umount", "sleep", "systemctl", "systemd-run"])
-    symlinkSync(new URL("gluster.sh", import.meta.url).pathname, `${directory}/${program}`);
+    symlinkSync(fileURLToPath(new URL("gluster.sh", import.meta.url)), `${directory}/${program}`);
   setStatus("Connected");
   put("full", "");
   put("statistics", "Type of crawl: FULL\n\nCrawl is in progress\nType of crawl: INDEX\n");
