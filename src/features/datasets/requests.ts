@@ -24,7 +24,7 @@ import { parseUnitName } from "../../core/unit/name.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { isBelow, normalizePath } from "../../core/unit/values.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { noteBeforeDestroy } from "./controller/hooks.ts";
+import { noteBeforeDestroy } from "./controller/newest-data.ts";
 import { checkPasswords } from "./controller/passwords.ts";
 import {
   type Ask,

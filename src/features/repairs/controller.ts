@@ -6,7 +6,7 @@ import { commandPrefix } from "../../core/lease/paths.ts";
 import { isRunning } from "../../core/reconcile/plan.ts";
 import { sleep } from "../../util/clock.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
-import { awaitFirstStandby } from "../datasets/controller/hooks.ts";
+import { awaitFirstStandby } from "../datasets/controller/standbys.ts";
 import { isCurrent } from "../datasets/decisions/replication.ts";
 import { specOf } from "../datasets/decisions/spec.ts";
 import { noteLastPlacement } from "../datasets/scripts/data-marks.ts";

@@ -15,7 +15,7 @@ import type { Leader } from "../../../core/leader/leader.ts";
 import { submitUnits } from "../../../core/leader/requests/submit.ts";
 import { formatSize } from "../../../core/unit/values.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
-import { linkTo } from "../controller/hooks.ts";
+import { linkTo } from "../controller/link.ts";
 import { maxDataLossMs } from "../decisions/data-loss.ts";
 import { type Dataset, isInPool, roleOf, userOf } from "../decisions/layout.ts";
 import { whyWaiting } from "../decisions/placement.ts";

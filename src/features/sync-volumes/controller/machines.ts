@@ -5,7 +5,7 @@ import type { Leader } from "../../../core/leader/leader.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
 import { describeError } from "../../../util/error.ts";
-import { linkTo } from "../../datasets/controller/hooks.ts";
+import { linkTo } from "../../datasets/controller/link.ts";
 import type { FullReport, StoredCopy, Survey } from "../decisions/observations.ts";
 import { canGrowAhead } from "../decisions/size.ts";
 import { deletableCopies, type Order, orderFor } from "../decisions/transitions.ts";

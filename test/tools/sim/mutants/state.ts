@@ -248,7 +248,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "stay-noted-once": ofScene(
     "unseen-start",
     edit("each stay with data is agreed on", /newest data are recorded on another machine/, [
-      "features/datasets/controller/hooks.ts",
+      "features/datasets/controller/newest-data.ts",
       "known?.stay === placementNumberOf(placement) &&",
       "known !== undefined &&",
     ]),

@@ -1,0 +1,89 @@
+import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
+import type { Placement } from "../../../core/cluster/state.ts";
+import { supports } from "../../../core/format.ts";
+import type { LeaderContext } from "../../../core/leader/context.ts";
+import { resultOf } from "../../../core/leader/propose.ts";
+import { createQueue, type Part } from "../../../core/leader/queue.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { dataOf, leftDirectoriesOf, noteLastPlacement } from "../scripts/data-marks.ts";
+
+/** An empty directory is not marked, and has no standby. Its first file is unprotected until the next attempt. */
+export const MARK_INTERVAL_MS = 5_000;
+
+/**
+ * Records where the newest data of a service are, once per placement, when it is seen running. The machine marks the data
+ * first, so data without the mark are older than the record.
+ */
+export function createDataWatch(context: LeaderContext): Part {
+  const { view, propose, controllers } = context;
+  const { placements, units, newestData } = view.state;
+  /** For each service, the unit that knows its directory: see `dataOf`. */
+  const markedBy = new Map<string, string | undefined>();
+
+  /** Which data the service has there; undefined if that is not known yet. */
+  const findOrigin = async (unit: string, { machine, ...placement }: Placement) => {
+    const by = markedBy.get(unit);
+    const known = newestData.get(unit);
+    if (by === undefined) return known === undefined || known.machine === machine ? "kept" : "left";
+    const newest = known?.isMarked ? known.stay : undefined;
+    return controllers.get(machine)?.link?.markData({ by, stay: placementNumberOf(placement), newest });
+  };
+  const queue = createQueue<Placement>(context, {
+    restMs: [500, MARK_INTERVAL_MS],
+    /** The placement of a running service, if it is not recorded yet. */
+    decide: (unit) => {
+      const placement = placements.get(unit);
+      if (!supports(view.state, "newest-data") || !placement || !units.has(unit)) return {};
+      const { active, started } = controllers.get(placement.machine)?.units?.of(unit) ?? {};
+      if (active !== "active" || started !== placement.generation) return {};
+      const known = newestData.get(unit);
+      const isKnown =
+        known?.stay === placementNumberOf(placement) && (known.isMarked || markedBy.get(unit) === undefined);
+      return isKnown ? {} : { task: placement };
+    },
+    perform: async (unit, placement) => {
+      const origin = await findOrigin(unit, placement);
+      const { machine } = placement;
+      const [stay, isMarked] = [placementNumberOf(placement), markedBy.get(unit) !== undefined];
+      const isNews = origin !== "stale" || newestData.get(unit)?.staleStay !== stay;
+      if (origin !== undefined && origin !== "unmarked" && isNews)
+        resultOf(
+          await propose({
+            kind: "newest-data",
+            unit,
+            machine,
+            stay,
+            origin,
+            isMarked,
+            ...leftDirectoriesOf(view, unit),
+          }),
+        );
+      // Somebody may still bring the newest data there.
+      if (newestData.get(unit)?.stay !== stay)
+        throw new FlotillaError(
+          "data-unmarked",
+          `the state of its data on machine ${machine} is ${origin ?? "unknown"}`,
+        );
+    },
+  });
+  return {
+    look: (changed) => {
+      for (const unit of changed) if (!units.has(unit)) markedBy.delete(unit);
+      const data = [...changed].flatMap((unit) => dataOf(view, unit) ?? []);
+      for (const { unit, by } of data) markedBy.set(unit, by);
+      queue.look(data.map(({ unit }) => unit));
+    },
+    end: queue.end,
+  };
+}
+
+/** Records the data of units that are about to be destroyed. Afterwards their directories are no longer known. */
+export async function noteBeforeDestroy(
+  context: Pick<LeaderContext, "view" | "propose" | "controllers">,
+  names: readonly string[],
+): Promise<void> {
+  for (const name of names) {
+    const { link, units } = context.controllers.get(context.view.homeOf(name) ?? "") ?? {};
+    if (link && units) await noteLastPlacement(context, link, units, name);
+  }
+}

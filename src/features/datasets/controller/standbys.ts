@@ -1,0 +1,61 @@
+import type { LeaderContext } from "../../../core/leader/context.ts";
+import { resultOf } from "../../../core/leader/propose.ts";
+import { agreeOn, createQueue, type Part } from "../../../core/leader/queue.ts";
+import { sleep } from "../../../util/clock.ts";
+import { decideReplicaCheck, type ReplicaTask } from "../decisions/replica-checks.ts";
+import { chooseStandby, decideStandby, SETTLE_MS } from "../decisions/replication.ts";
+import { specOf } from "../decisions/spec.ts";
+import { linkTo } from "./link.ts";
+import { MARK_INTERVAL_MS } from "./newest-data.ts";
+
+/** Keeps a standby assigned to each service that replicates. It is notified of units and of machines. */
+export function followStandbys(context: LeaderContext): Part {
+  const { state, catalog } = context.view;
+  const queue = createQueue(context, agreeOn(context, decideStandby));
+  return {
+    look: (changed) => {
+      const names = [...changed];
+      // Any machine may be, or become, the standby of any service.
+      const isAny = names.some((name) => state.machines.has(name));
+      queue.look(
+        isAny ? state.newestData.keys() : names.map((name) => catalog.get(name)?.flotilla.backup?.of ?? name),
+      );
+    },
+    end: queue.end,
+  };
+}
+
+/** Waits briefly for the standby of a service that has only just written its first file. */
+export async function awaitFirstStandby(
+  { view, clock }: Pick<LeaderContext, "view" | "clock">,
+  unit: string,
+): Promise<void> {
+  const dataset = () => view.state.newestData.get(unit);
+  if (!specOf(view.catalog, unit).standby) return;
+  const isDue = (): boolean => !dataset() || (!dataset()?.copy && chooseStandby(view, unit) !== undefined);
+  const endsMs = clock.now() + 2 * MARK_INTERVAL_MS;
+  while (isDue() && clock.now() < endsMs) await sleep(clock, 100);
+  const leftMs = (dataset()?.copy?.since ?? 0) + SETTLE_MS - clock.wall();
+  if (leftMs > 0) await sleep(clock, Math.min(leftMs, SETTLE_MS));
+}
+
+/** Checks replicas, and sets damaged ones aside. */
+export function checkReplicas(context: LeaderContext): Part {
+  return createQueue<ReplicaTask>(context, {
+    restMs: [2_000, 600_000],
+    decide: (unit) => decideReplicaCheck(context.situation(), unit),
+    perform: async (unit, task) => {
+      const { machine, number } = task.standby;
+      const link = linkTo(context, machine);
+      if (task.do === "set-aside") {
+        await link.setReplicaAside(task.location.path);
+        resultOf(await context.propose({ kind: "replica-set-aside", unit, number }));
+        return;
+      }
+      const found = await link.checkReplica(task.location, number);
+      const isLost = found === "empty" && task.hasSnapshot;
+      const damage = typeof found === "object" ? found.damage : isLost ? "its snapshots are missing" : null;
+      resultOf(await context.propose({ kind: "replica-checked", unit, number, bootId: task.bootId, damage }));
+    },
+  });
+}
