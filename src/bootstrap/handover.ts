@@ -25,7 +25,7 @@ export async function untilReady(
   const limit = {
     ms: READY_LIMIT_MS,
     message: `some machines did not become ready again ${when}`,
-    hint: "run flotillactl list-machines to see the reason; if they are slow, raise ttl_ms under [lease] or --ssh-timeout, and run bootstrap again",
+    hint: "run flotillactl list-machines to see the reason; if they are slow, raise lease.ttl_ms in cluster.toml or --ssh-timeout, and run bootstrap again",
   };
   await waitFor(run, limit, async () => {
     const { machines } = await client.machines();

@@ -26,7 +26,7 @@ export async function warnIfUnstable(run: Run, client: Client): Promise<void> {
   if (signs.length === 0) return;
   run.report.warn("cluster", {
     message: `the cluster is unstable, so the upgrade may interrupt services: ${signs.join("; ")}`,
-    hint: "consider stopping with Ctrl-C until flotillactl cluster status is clear; if machines are slow, raise ttl_ms under [lease] in cluster.toml",
+    hint: "consider stopping with Ctrl-C until flotillactl cluster status is clear; if machines are slow, raise lease.ttl_ms in cluster.toml",
   });
 }
 

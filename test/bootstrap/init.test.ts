@@ -161,7 +161,7 @@ test("bootstrap reads from the cluster file what init has found", () => {
   });
   const file = parseClusterFile(parseToml(text), "cluster.toml");
   assert.equal(file.pool, { kind: "file", bytes: 8 * 2 ** 30 });
-  assert.equal([file.pool_interval, file.lease.failoverDelayMs], ["10s", undefined]);
+  assert.equal([file.pool_interval, file.lease], ["10s", { ttlMs: 9_000, graceMs: 1_500 }]);
   assert.equal(
     [file.name, file.identityFile, file.jump, file.packages],
     ["harbour", '/keys/a "b"', "gate", ["restic"]],

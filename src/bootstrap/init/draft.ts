@@ -1,8 +1,11 @@
 import { isIP } from "node:net";
+import type { LeaseParameters } from "../../core/lease/bound.ts";
+import { standardLease } from "../../core/lease/tolerance.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { contains } from "../firewall.ts";
 import type { Login } from "../login.ts";
 import type { Description } from "./description.ts";
+import { leaseSettings } from "./lease.ts";
 import type { PoolChoice } from "./pool.ts";
 
 // Decides what the first cluster file says about the machines, and writes its text.
@@ -29,6 +32,7 @@ export interface Draft {
   readonly machines: readonly DraftMachine[];
   readonly pool: PoolChoice;
   readonly isSync: boolean;
+  readonly lease?: LeaseParameters;
   /** The packages that a machine needs for the application. */
   packagesOf(machine: Description): readonly string[];
 }
@@ -131,6 +135,7 @@ export function formatClusterFile({
   machines,
   pool,
   isSync,
+  lease = standardLease,
   packagesOf,
 }: Draft): string {
   const lists = machines.map(packagesOf);
@@ -159,6 +164,7 @@ export function formatClusterFile({
     "# Bootstrap installs these packages on every machine, and leaves their services disabled.",
     ...setting("packages", packages),
     ...(isSync ? syncSettings : [...poolSettings(pool), ...copySettings]),
+    ...leaseSettings(lease),
     "",
     "# A container keeps its image until you change the name or run `flotillactl apply --pull`.",
     ...setting("pull_policy", "missing"),

@@ -86,9 +86,9 @@ export function leaseParameters(
   return { ...lease, stopBoundMs, jitterMs: 250 };
 }
 
-/** By how much a long TTL slows elections down, so that a slow leader is not deposed. The timeout is then a tenth of the TTL. */
+/** By how much a long TTL slows elections down, so that a slow leader is not deposed. The timeout is then about a tenth of the TTL. */
 export const electionSlowdown = ({ ttlMs }: LeaseParameters): number =>
-  Math.min(Math.max(1, Math.floor(ttlMs / 5_000)), 6);
+  Math.min(Math.max(1, Math.floor((ttlMs + 1_000) / 5_000)), 6);
 
 export const defaultLease: LeaseParameters = leaseParameters();
 

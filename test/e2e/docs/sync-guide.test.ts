@@ -18,7 +18,8 @@ test("the guide to synchronous volumes works as written, from init to a failover
   await reader.follow([init]);
   // These kernels have no WireGuard, and are too slow for the default lease and timeout.
   const file = `${reader.home}/cluster.toml`;
-  writeFileSync(file, `private_network = true\n${readFileSync(file, "utf8")}\n[lease]\nttl_ms = 15000\n`);
+  const settings = readFileSync(file, "utf8").replace(/ttl_ms = \d+/, "ttl_ms = 15000");
+  writeFileSync(file, `private_network = true\n${settings}`);
   const patience = "export FLOTILLACTL_REQUEST_TIMEOUT=120\n";
   await reader.follow(
     rest.map((step) => (step.action === "run" ? { ...step, text: patience + step.text } : step)),

@@ -1,0 +1,18 @@
+import { defaultLease, type LeaseParameters } from "../../core/lease/bound.ts";
+import { standardLease, TOLERATED_BLACKOUT_MS } from "../../core/lease/tolerance.ts";
+
+/** The lines of cluster.toml that set a lease. They belong before the first table. */
+export const formatLease = ({ ttlMs, graceMs }: LeaseParameters = standardLease): string =>
+  `lease.ttl_ms = ${ttlMs}\nlease.grace_ms = ${graceMs}\n`;
+
+/** How much longer a failover waits than with the short lease. */
+const addedWaitS = ({ ttlMs, graceMs }: LeaseParameters): number =>
+  Math.ceil((ttlMs + graceMs - defaultLease.ttlMs - defaultLease.graceMs) / 1000);
+
+export const leaseSettings = (lease: LeaseParameters): string[] => [
+  "",
+  "# A machine that is cut off keeps its stateful services for ttl_ms, and then has grace_ms to stop them. A failover waits for both.",
+  `# These values ride out a network failure of ${TOLERATED_BLACKOUT_MS / 1000} s. On a quiet LAN, ${defaultLease.ttlMs} and ${defaultLease.graceMs} shorten the wait by about ${addedWaitS(lease)} s.`,
+  "# The price: a failure of little more than a second then stops services, and can reboot a busy machine.",
+  formatLease(lease).trimEnd(),
+];

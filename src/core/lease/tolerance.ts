@@ -1,0 +1,20 @@
+import { type LeaseParameters, leaseParameters, ttlMaxMs } from "./bound.ts";
+
+// The lease of a new cluster, and the network faults that it rides out.
+
+export const TOLERATED_BLACKOUT_MS = 5_000;
+export const TOLERATED_ROUND_TRIP_MS = 200;
+/** What a lease must cover besides a blackout of all machines: its age at the start, an election, and new logins. */
+const RECOVERY_ROUND_TRIPS = 20;
+/** Every failover also waits for this, so it is what the TTL leaves of a failover in 16 s. */
+const GRACE_MS = 1_500;
+
+/** The lease that `init` writes for machines that are this far apart. */
+export function leaseForRoundTrip(roundTripMs: number): LeaseParameters {
+  const recoveryMs = RECOVERY_ROUND_TRIPS * Math.max(roundTripMs, TOLERATED_ROUND_TRIP_MS);
+  const ttlMs = Math.ceil((TOLERATED_BLACKOUT_MS + recoveryMs) / 1000) * 1000;
+  return leaseParameters({ ttlMs: Math.min(ttlMs, ttlMaxMs), graceMs: GRACE_MS });
+}
+
+/** The lease that `init` writes for round trips of up to 200 ms. A cluster file without a lease gets `defaultLease`. */
+export const standardLease: LeaseParameters = leaseForRoundTrip(TOLERATED_ROUND_TRIP_MS);
