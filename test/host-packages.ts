@@ -18,7 +18,6 @@ export const hostPackages: readonly HostPackage[] = [
   { name: "perl-base", provides: "perl" },
   { name: "podman", provides: "podman" },
   { name: "postgresql", provides: "/var/lib/dpkg/info/postgresql.list" },
-  { name: "python3", provides: "/usr/bin/python3" },
   { name: "restic", provides: "restic" },
   { name: "prometheus", provides: "promtool" },
   { name: "shellcheck", provides: "shellcheck" },

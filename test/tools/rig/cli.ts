@@ -3,6 +3,8 @@
 import { spawnSync } from "node:child_process";
 import { requireMachines } from "./available.ts";
 import { installPackages } from "./install.ts";
+import { type LinkShape, perfectLink } from "./link.ts";
+import { blackOut } from "./machine.ts";
 import { everyMachine, findRig, type Machine, openRig, type Rig, removeRig } from "./rig.ts";
 import { stallDisk, throttle } from "./slow.ts";
 
@@ -15,6 +17,9 @@ Runs systemd machines as containers on this host. Needs root.
   reboot M...        reboot, bypassing logind
   partition M...     drop all traffic but keep the carrier; heal M... reverts this
   unplug M...        remove the carrier; plug M... reverts this
+  blackout S [M...]  drop all traffic of these machines (default: all) for S seconds
+  link [M...] [K=N...]  shape their links; no setting restores them
+                     settings: ${Object.keys(perfectLink).join(" ")}
   freeze M...        pause all processes; thaw M... reverts this
   throttle M S [N]   allow only N cores (default: 0.2) for S seconds
   stall M S          block writes to the root disk for S seconds
@@ -45,6 +50,22 @@ function named(rig: Rig, machine: string | undefined): Machine {
     );
   }
   return found;
+}
+
+function namedOrAll(names: readonly string[]): readonly Machine[] {
+  const rig = existing();
+  return names.length === 0 ? rig.machines : names.map((machine) => named(rig, machine));
+}
+
+function parseShape(settings: readonly string[]): LinkShape {
+  const keys = Object.keys(perfectLink);
+  const entries = settings.map((setting) => {
+    const [, key = "", value] = /^(\w+)=(\d+(?:\.\d+)?)$/.exec(setting) ?? [];
+    if (!keys.includes(key))
+      throw new Error(`link: ${setting}: expected a number for one of ${keys.join(", ")}`);
+    return [key, Number(value)];
+  });
+  return Object.fromEntries(entries);
 }
 
 async function up(count: number): Promise<void> {
@@ -115,6 +136,17 @@ async function run(verb: string | undefined, rest: readonly string[]): Promise<n
       // Exit handlers end the fault.
       process.once("SIGINT", () => process.exit(130));
       await (verb === "stall" ? stallDisk : throttle)(named(existing(), machine), seconds, cores);
+      return 0;
+    }
+    case "blackout": {
+      const seconds = Number(rest[0]);
+      if (!(seconds > 0 && Number.isFinite(seconds))) throw new Error("blackout: expected seconds above 0");
+      await blackOut(namedOrAll(rest.slice(1)), seconds);
+      return 0;
+    }
+    case "link": {
+      const shape = parseShape(rest.filter((word) => word.includes("=")));
+      for (const { link } of namedOrAll(rest.filter((word) => !word.includes("=")))) link.shape(shape);
       return 0;
     }
     case "exec":

@@ -16,6 +16,7 @@ const PACKAGES: readonly HostPackage[] = [
   { name: "dbus", provides: "dbus-daemon" },
   { name: "openssh-client", provides: "ssh-keygen" },
   { name: "e2fsprogs", provides: "mke2fs" },
+  { name: "python3", provides: "/usr/bin/python3" },
   { name: "util-linux", provides: "nsenter" },
 ];
 

@@ -1,8 +1,8 @@
-import { readFileSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { haltCgroup, limitCpu, limitMemory, setFrozen } from "./cgroup.ts";
 import type { Identity } from "./disk.ts";
-import { attachPort, bridgeOf, farBridgeOf, setCable, setWays } from "./network.ts";
+import { type Link, linkOf } from "./link.ts";
+import { bridgeOf, farBridgeOf, setCable, setWays } from "./network.ts";
 import { consoleTail, cutPower, powerOn, supervisorPid, sweep } from "./power.ts";
 import { waitUntil } from "./process.ts";
 
@@ -39,6 +39,7 @@ export interface Machine extends Identity {
   readonly address: string;
   /** Its state on the host: `console.log`, and `upper`, its disk (after a power cut, see `mountRootDisk`). */
   readonly directory: string;
+  readonly link: Link;
   isRunning(): boolean;
   /** Fresh at each boot; undefined when it is off or only starting. */
   bootId(): string | undefined;
@@ -139,14 +140,10 @@ export function machineIn(
   hasProfile: boolean,
 ): Machine {
   const { directory, fullName, name, kernel } = chassis;
-  const connectTo = (bridge: string) => {
-    // The supervisor reads it at each boot, so that a reboot does not heal a partition.
-    writeFileSync(`${directory}/bridge`, bridge);
-    attachPort(fullName, bridge);
-  };
+  const link = linkOf(directory, fullName);
   const machine: Machine = {
     ...identity,
-    ...{ kernel, name, address, directory },
+    ...{ kernel, name, address, directory, link },
     isRunning: () => supervisorPid(directory) !== undefined,
     bootId: chassis.bootId,
     switchOn: () => {
@@ -192,16 +189,16 @@ export function machineIn(
       await awaitShutdown(chassis, `${name} boots again`, isNew);
       await machine.waitUp();
     },
-    partition: () => connectTo(farBridgeOf(number)),
+    partition: () => link.connectTo(farBridgeOf(number)),
     deafen: () => setWays(fullName, { hears: false, speaks: true }),
     mute: () => setWays(fullName, { hears: true, speaks: false }),
     shun: (other) => chassis.loseWay(other.address),
     heal: () => {
       chassis.findWays();
-      connectTo(bridgeOf(number));
+      link.connectTo(bridgeOf(number));
       setWays(fullName, { hears: true, speaks: true });
     },
-    isPartitioned: () => readFileSync(`${directory}/bridge`, "utf8") === farBridgeOf(number),
+    isPartitioned: () => link.bridge() === farBridgeOf(number),
     unplug: () => setCable(fullName, false),
     plug: () => setCable(fullName, true),
     freeze: () => setFrozen(fullName, true),
@@ -212,6 +209,12 @@ export function machineIn(
     exec: (...argv) => chassis.exec(argv),
   };
   return machine;
+}
+
+/** Cuts these machines off from everything, including each other, for the same seconds. */
+export async function blackOut(machines: readonly Machine[], seconds: number): Promise<void> {
+  for (const { link } of machines) link.prepare();
+  await Promise.all(machines.map(({ link }) => link.blackOut(seconds)));
 }
 
 /** Cuts the power of these machines at the same moment, so that none notices the loss of another. */

@@ -31,7 +31,7 @@ const PACKAGES_OF = {
   chrony: ["chrony"],
   "network-manager": ["network-manager"],
   uutils: ["rust-coreutils"],
-  latency: ["python3"],
+  latency: [],
   ipv6: [],
   ...CLOUD_PACKAGES_OF,
 } as const satisfies Record<string, readonly string[]>;

@@ -305,6 +305,7 @@ export async function openRig(options: RigOptions): Promise<Rig> {
     const rig = assemble({ number, subnet, options: kept });
     if (profile.length > 0) await applyProfile(rig, { number, subnet, options: kept });
     for (const machine of everyMachine(rig)) machine.heal();
+    if (profile.includes("latency")) for (const { link } of rig.machines) link.shape({ roundTripMs: 30 });
     const withKernels = rig.machines.filter(({ kernel }) => kernel !== "host");
     if (withKernels.length > 0) say("making the disks of the machines with kernels of their own");
     await Promise.all(

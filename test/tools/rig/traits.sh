@@ -2,7 +2,7 @@
 # traits.sh MACHINE_DIRECTORY IMAGE TRAIT...: applies the traits to the machine's disk. Run it in mount and network namespaces of its own.
 set -eu
 : "${user:?}" "${port:?}" "${number:?}" "${private:?}" "${public:?}" "${length:?}" "${host_names:?}"
-root=$1/root here=${0%/*}
+root=$1/root
 mount -t overlay rig -o "lowerdir=$2,upperdir=$1/upper,workdir=$1/work" "$root"
 mount -t proc proc "$root/proc"
 shift 2
@@ -106,11 +106,6 @@ trait_uutils() {
   done
 }
 
-trait_latency() {
-  cp "$here/delay.py" "$root/usr/local/sbin/"
-  early_service delay 'ExecStart=python3 /usr/local/sbin/delay.py host0 15' Nice=-20
-}
-
 # The seed is on the disk and no other datasource is listed, so cloud-init asks no metadata service.
 trait_cloud-init() {
   local seed=/var/lib/cloud/seed/nocloud unit
@@ -181,7 +176,7 @@ interface host0 "$private"
 if has public; then interface public0 "$public" host0; fi
 for trait; do
   case $trait in
-    jump | ipv6) ;; # These change only the network around the machine, and its addresses.
+    jump | ipv6 | latency) ;; # These change only the network around the machine, and its addresses.
     *) "trait_$trait" ;;
   esac
 done
