@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { keysIn, openStateDirectory, withPassphrase } from "../../src/bootstrap/state-dir.ts";
+import { missing, testUnless } from "../needs.ts";
 
 const home = mkdtempSync(join(tmpdir(), "flotilla-"));
 const path = join(home, "harbour.flotilla");
@@ -32,16 +33,24 @@ test("with a passphrase no private key lies open, old ones neither, and all are 
     assert.match(readFileSync(join(path, name), "utf8"), /^-----BEGIN ENCRYPTED PRIVATE KEY-----/);
   assert.is(readFileSync(join(path, "ca.crt"), "utf8"), "certificate");
   assert.equal([sealed.read("ca.key"), sealed.read("operator.key")], [old, fresh]);
-  const byOpenssl = execFileSync("openssl", [
-    ...["pkey", "-in", join(path, "ca.key"), "-passin", "pass:open sesame"],
-  ]);
-  assert.is(byOpenssl.toString(), old);
   plain.unlock();
 
   const again = openStateDirectory(path, "harbour", false);
   assert.is(withPassphrase(again, "open sesame").read("ca.key"), old);
   assert.throws(() => withPassphrase(again, "wrong").read("ca.key"), /wrong passphrase for this key/);
   again.unlock();
+});
+
+testUnless(missing("openssl"))("openssl reads an encrypted key", () => {
+  const key = newKey();
+  const plain = openStateDirectory(join(home, "other.flotilla"), "other", false);
+  plain.pinHostKey("192.0.2.1:22", "ssh-ed25519 A");
+  withPassphrase(plain, "open sesame").write("ca.key", key);
+  plain.unlock();
+  const args = ["pkey", "-in", join(home, "other.flotilla/ca.key"), "-passin"];
+  const decrypt = (passphrase) => execFileSync("openssl", [...args, `pass:${passphrase}`], { stdio: "pipe" });
+  assert.is(decrypt("open sesame").toString(), key);
+  assert.throws(() => decrypt("wrong"), /Command failed/);
 });
 
 test.run();

@@ -5,6 +5,9 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { needrestartFile } from "../../../src/core/lease/machine-files.ts";
 import { runDirectory } from "../../../src/core/lease/paths.ts";
+import { missing, skipFileIf } from "../../needs.ts";
+
+skipFileIf(missing("perl"));
 
 /** As needrestart reads it, and then decides on each service. */
 const program = `use strict; use warnings FATAL => "all";
