@@ -1,4 +1,4 @@
-import { domainToASCII } from "node:url";
+import { domainToUnicode } from "node:url";
 import type { RequestHooks, UnitWarning } from "../../core/leader/requests/hooks.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { storedUnits } from "../../core/schedule/wanted.ts";
@@ -99,9 +99,15 @@ function newRoutes({ state }: View, before: readonly Unit[], given: Iterable<Uni
   return [...gained.values()].reverse();
 }
 
+/** For an invalid label, some versions of Node return an empty name, and others leave the label encoded. */
+function isDecodable(host: string): boolean {
+  const decoded = domainToUnicode(host);
+  return decoded !== "" && !decoded.split(".").some((label) => label.startsWith("xn--"));
+}
+
 /** Caddy would reject the configuration of all sites. The parser cannot check this, since the result depends on Node's version. */
 function refuseBadPunycode({ name, flotilla }: Unit): void {
-  const bad = flotilla.routes.find(({ host }) => host.includes("xn--") && domainToASCII(host) === "");
+  const bad = flotilla.routes.find(({ host }) => host.includes("xn--") && !isDecodable(host));
   if (bad)
     throw new FlotillaError(
       "flotilla-option-invalid",
