@@ -3,11 +3,12 @@ import { readFileSync } from "node:fs";
 import { build, transform } from "esbuild";
 
 export async function bundlePage() {
-  const { outputFiles } = await build({
+  const { outputFiles, metafile } = await build({
     entryPoints: ["src/page/main.ts"],
     write: false,
     bundle: true,
     minify: true,
+    metafile: true,
     format: "esm",
     target: "es2022",
     logLevel: "warning",
@@ -17,5 +18,6 @@ export async function bundlePage() {
     html: readFileSync("src/page/page.html", "utf8"),
     css: (await transform(style, { loader: "css", minify: true })).code,
     js: outputFiles[0].text,
+    inputs: Object.keys(metafile.inputs),
   };
 }

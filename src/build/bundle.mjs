@@ -77,7 +77,7 @@ const optionsTogether = {
   },
 };
 
-const page = await bundlePage();
+const { inputs: pageInputs, ...page } = await bundlePage();
 const { version } = JSON.parse(readFileSync("package.json", "utf8"));
 const bundle = (plugins, isWritten) =>
   build({
@@ -111,19 +111,19 @@ const { metafile } = await bundle([together(new Set(entries.map((path) => resolv
 
 /** The licences of everything that was bundled: they travel with it. */
 function licences(inputs) {
-  const packages = new Set(inputs.flatMap((path) => /^node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? []));
+  const packages = new Set(inputs.flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? []));
   return [...packages].sort().map((folder) => {
-    const { name, version, license } = JSON.parse(readFileSync(`${folder}/package.json`, "utf8"));
+    const { name, version, license, licenses } = JSON.parse(readFileSync(`${folder}/package.json`, "utf8"));
     const texts = readdirSync(folder).filter((file) => /^(licen[cs]e|notice)/i.test(file));
     return [
-      `${name} ${version} (${license})`,
+      `${name} ${version} (${license ?? licenses.map(({ type }) => type).join(" OR ")})`,
       ...texts.map((file) => readFileSync(`${folder}/${file}`, "utf8")),
     ].join("\n\n");
   });
 }
 writeFileSync(
   "dist.new/LICENSES.txt",
-  licences(Object.keys(metafile.inputs)).join(`\n\n${"-".repeat(80)}\n\n`),
+  licences([...Object.keys(metafile.inputs), ...pageInputs]).join(`\n\n${"-".repeat(80)}\n\n`),
 );
 
 // The btrfs templates attach the same script that the leader supplies to derived units.
