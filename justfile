@@ -24,18 +24,21 @@ check:
 
 # Run the checks and the tests that need no root, or the test files that match a FILTER
 [no-exit-message]
+[positional-arguments]
 test *FILTER: build
-    @node --import tsx test/run.ts {{FILTER}}
+    @node --import tsx test/run.ts "$@"
 
 # The second tier (root, installs packages): the main features on real machines, the demo, conformance
 [no-exit-message]
-ci: build
-    @node --import tsx test/run.ts --tier ci
+[positional-arguments]
+ci *ARGS: build
+    @node --import tsx test/run.ts --tier ci "$@"
 
 # The third tier (root, installs packages): the remaining rig tests, stories, attacks, chaos, mutants, fresh seeds, fuzzing
 [no-exit-message]
-test-all: build
-    @node --import tsx test/run.ts --tier all
+[positional-arguments]
+test-all *ARGS: build
+    @node --import tsx test/run.ts --tier all "$@"
 
 # Install the Debian packages that tests need on this host, and build the machines' images
 test-setup:

@@ -2,38 +2,64 @@
 
 import { compileSources } from "./runner/compile.ts";
 import { endJobs, type Job, runJob } from "./runner/job.ts";
-import {
-  isSuccess,
-  type Outcome,
-  programOutcome,
-  readOutcome,
-  summary,
-  withoutSkips,
-} from "./runner/outcome.ts";
-import { filesOf, type Stage, stagesMatching, tiers } from "./runner/plan.ts";
+import { isSuccess, programOutcome, readOutcome, withoutSkips } from "./runner/outcome.ts";
+import { filesOf, jobsOf, type Stage, stagesMatching, type Tier, tiers } from "./runner/plan.ts";
+import { lineOf, printJobs, printSummary } from "./runner/report.ts";
+import { hasPassed, type Result, readResults, recordResult } from "./runner/results.ts";
+import { namedJobs, shardOf } from "./runner/selection.ts";
+import { workingTree } from "./runner/tree.ts";
 import { parseCommandLine } from "./tools/command-line.ts";
 
-const USAGE = `usage: just test [PART_OF_A_PATH...]
-Runs the checks and the tests that need no root, or the matching test files of any tier.
-just ci and just test-all run the other two tiers.`;
+const USAGE = `usage: just test [OPTION...] [PART_OF_A_PATH...]
+       just ci [OPTION...]
+       just test-all [OPTION...]
+Runs a tier, or the matching test files of any tier. Results and the output of failures are kept in .test-results/.
+  --job NAME   run only this job, or those whose names contain NAME; may be repeated
+  --shard I/N  run only the Ith of N parts
+  --resume     omit the jobs whose latest run passed, with the same files and the same Node
+  --any-tree   with --resume: also omit those that passed before files changed
+  --list       run nothing, and print each job with its latest result
+  --tier NAME  ${Object.keys(tiers).join(", ")} (default: plain)`;
 
 const { values: options, positionals: filters } = parseCommandLine(USAGE, {
-  options: { tier: { type: "string", default: "plain" } },
+  options: {
+    tier: { type: "string", default: "plain" },
+    job: { type: "string", multiple: true, default: [] },
+    shard: { type: "string", default: "1/1" },
+    resume: { type: "boolean", default: false },
+    "any-tree": { type: "boolean", default: false },
+    list: { type: "boolean", default: false },
+  },
   allowPositionals: true,
 });
-const tier = filters.length > 0 ? { stages: () => stagesMatching(filters) } : tiers[options.tier];
-if (tier === undefined) {
-  console.error(`usage: run.ts [--tier ${Object.keys(tiers).join("|")}] [PART_OF_A_PATH...]`);
+
+function refuse(message: string): never {
+  console.error(message);
   process.exit(2);
 }
-const isPlain = tier === tiers["plain"];
-const maySkip = ["plain", "client"].includes(options.tier) && process.env["FLOTILLA_REQUIRE_RIG"] !== "1";
 
-interface Result extends Outcome {
-  readonly name: string;
-  readonly seconds: number;
+function selectJobs(all: readonly Job[]): readonly Job[] {
+  if (all.length === 0) refuse(`no test file matches ${filters.join(" ")}`);
+  try {
+    return shardOf(namedJobs(all, options.job), options.shard);
+  } catch (error) {
+    refuse((error as Error).message);
+  }
 }
+
+const namedTier = tiers[options.tier] ?? refuse(`the tiers are ${Object.keys(tiers).join(", ")}`);
+const tier: Tier = filters.length > 0 ? { stages: () => stagesMatching(filters) } : namedTier;
+const maySkip = !namedTier.setup && process.env["FLOTILLA_REQUIRE_RIG"] !== "1";
+const stages = tier.stages();
+const selected = selectJobs(jobsOf(stages));
+const tree = workingTree();
+if (selected.length === 0) refuse(`the shard ${options.shard} has no jobs`);
+if (options["any-tree"] && !options.resume) refuse("--any-tree needs --resume");
+if (options.resume && !options["any-tree"] && tree === undefined)
+  refuse("git cannot tell whether files have changed; add --any-tree to resume regardless");
+
 const results: Result[] = [];
+const pending = new Set(selected);
 
 let isInterrupted = false;
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
@@ -43,10 +69,15 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
   });
 }
 
-function lineOf({ name, seconds, passed, failed, note }: Result): string {
-  const word = failed > 0 ? "FAIL" : passed > 0 ? "ok  " : "SKIP";
-  const counts = `${failed > 0 ? `${failed} failed, ` : ""}${passed} passed`;
-  return `${word}  ${name}  ${counts}, ${seconds.toFixed(1)} s${note === undefined ? "" : ` (${note})`}`;
+function resume(): void {
+  const latest = new Map(readResults().map((result) => [result.name, result]));
+  for (const job of selected) {
+    const result = latest.get(job.name);
+    if (!result || !hasPassed(result) || (result.tree !== tree && !options["any-tree"])) continue;
+    results.push(result);
+    pending.delete(job);
+  }
+  console.log(`Resuming: ${results.length} of ${selected.length} jobs have already passed.`);
 }
 
 async function run(job: Job): Promise<void> {
@@ -54,9 +85,20 @@ async function run(job: Job): Promise<void> {
   const { output, ending } = await runJob(job);
   if (isInterrupted) return;
   const outcome = job.kind === "tests" ? readOutcome(output, ending) : programOutcome(ending);
-  const seconds = (performance.now() - startMs) / 1000;
-  const result = { ...(maySkip ? outcome : withoutSkips(outcome)), name: job.name, seconds };
+  const seconds = Math.round(performance.now() - startMs) / 1000;
+  // The many compiled jobs run a copy of the source, and are too short to ask git after each.
+  const isUnchanged = job.isCompiled || workingTree() === tree;
+  const result = recordResult(
+    {
+      name: job.name,
+      tree: isUnchanged ? tree : undefined,
+      seconds,
+      ...(maySkip ? outcome : withoutSkips(outcome)),
+    },
+    output,
+  );
   results.push(result);
+  pending.delete(job);
   console.log(lineOf(result));
   const figures = job.kind === "program" ? output.trimEnd().split("\n").at(-1) : undefined;
   const shown = result.failed > 0 ? output : figures;
@@ -66,41 +108,34 @@ async function run(job: Job): Promise<void> {
 async function runStage({ jobs, atOnce, background = [] }: Stage): Promise<void> {
   const waiting = [...jobs];
   const work = async (queue: Job[]) => {
-    for (let job = queue.shift(); job !== undefined && !isInterrupted; job = queue.shift()) await run(job);
+    for (let job = queue.shift(); job !== undefined && !isInterrupted; job = queue.shift())
+      if (pending.has(job)) await run(job);
   };
   await Promise.all([...Array.from({ length: atOnce }, () => work(waiting)), work([...background])]);
 }
 
-function section(title: string, lines: readonly string[]): void {
-  if (lines.length > 0) console.log([`\n${title}:`, ...lines].join("\n  "));
-}
-
-function sumUp(budgetMinutes = Number.POSITIVE_INFINITY): void {
-  const slowest = results.toSorted((a, b) => b.seconds - a.seconds).slice(0, 10);
-  section(
-    "Slowest",
-    slowest.map(({ name, seconds }) => `${seconds.toFixed(1).padStart(6)} s  ${name}`),
-  );
-  const otherTiers = [
+function notRun(): string[] {
+  if (isInterrupted)
+    return [`${pending.size} of ${selected.length} jobs, after an interrupt: continue with --resume`];
+  if (tier !== tiers["plain"]) return [];
+  return [
     `${filesOf.ci.length} files, the demo and conformance: npx just ci (needs root)`,
     `${filesOf.all.length} files, stories, attacks, chaos, mutants and fresh seeds: npx just test-all (needs root)`,
   ];
-  section("Not run", [
-    ...results
-      .filter(({ skipped }) => skipped > 0)
-      .map(({ name, skipped, note }) => `${skipped} skipped in ${name}: ${note}`),
-    ...(isPlain ? otherTiers : []),
-  ]);
-  section("Failed", results.filter(({ failed }) => failed > 0).map(lineOf));
-  // Only a warning: a busy host must not fail a correct commit.
-  const minutes = process.uptime() / 60;
-  const warning = minutes > budgetMinutes ? ` Warning: the budget is ${budgetMinutes} minutes.` : "";
-  console.log(`\nTook ${minutes.toFixed(1)} minutes.${warning}\n${summary(results)}`);
 }
 
-if (isPlain) await compileSources();
-for (const stage of tier.stages()) await runStage(stage);
-if (isInterrupted) process.exit(130);
-if (results.length === 0) console.log(`no test file matches ${filters.join(" ")}`);
-sumUp(tier.budgetMinutes);
-process.exitCode = isSuccess(results) ? 0 : 1;
+if (options.list) printJobs(selected, readResults(), tree);
+else {
+  console.log(`Node ${process.version}, tree ${tree?.slice(0, 12) ?? "unknown"}`);
+  if (options.resume) resume();
+  try {
+    if ([...pending].some((job) => job.isCompiled)) await compileSources();
+  } catch (error) {
+    // Ctrl-C also ends esbuild's process.
+    if (!isInterrupted) throw error;
+  }
+  if (tier.setup && pending.size > 0 && !isInterrupted) await run(tier.setup);
+  for (const stage of stages) await runStage(stage);
+  printSummary(results, notRun(), tier.budgetMinutes);
+  process.exitCode = isInterrupted ? 130 : isSuccess(results) ? 0 : 1;
+}

@@ -11,12 +11,14 @@ export interface Job {
   /** Tests print uvu's summary; a program has only its exit status. */
   readonly kind: "tests" | "program";
   readonly needsMachines: boolean;
+  /** Whether it runs the output of compile.ts. */
+  readonly isCompiled?: boolean;
   readonly isLowPriority?: boolean;
 }
 
-/** Ends a job that hangs. Tests on emulated machines take over ten minutes. */
-const limitMsOf = ({ kind, needsMachines }: Job): number =>
-  kind === "program" || needsMachines ? 1_800_000 : 600_000;
+/** Ends a job that hangs. Tests on emulated machines take over ten minutes, as may those that yield to rigs. */
+const limitMsOf = ({ kind, needsMachines, isLowPriority }: Job): number =>
+  kind === "program" || needsMachines || isLowPriority ? 1_800_000 : 600_000;
 /** How long a job may take to clean up after it was told to end. */
 const CLEANUP_MS = 15_000;
 const OUTPUT_LIMIT = 1 << 20;

@@ -24,6 +24,16 @@ export interface Stage {
   readonly background?: readonly Job[];
 }
 
+export interface Tier {
+  readonly budgetMinutes?: number;
+  /** Runs before any selection of the tier's jobs. It installs what they need, so they must not skip tests. */
+  readonly setup?: Job;
+  stages(): Stage[];
+}
+
+export const jobsOf = (stages: readonly Stage[]): Job[] =>
+  stages.flatMap(({ jobs, background = [] }) => [...jobs, ...background]);
+
 const CORES = availableParallelism();
 const RIGS_AT_ONCE = Math.min(CORES, 2);
 const TSX = [process.execPath, "--import", "tsx"] as const;
@@ -52,7 +62,7 @@ function fileJob(file: string, isCompiled = false): Job {
   const argv: Job["argv"] = isCompiled
     ? [process.execPath, ...(longFiles.includes(file) ? [] : LATE_OPTIMIZER), ...seed, compiledPath(file)]
     : [...TSX, ...seed, file];
-  return { name: file, argv, kind: "tests", needsMachines: isRigFile(file) };
+  return { name: file, argv, kind: "tests", needsMachines: isRigFile(file), isCompiled };
 }
 
 const plainJob = (file: string): Job => fileJob(file, !uncompiledFiles.includes(file));
@@ -71,6 +81,8 @@ const withProfile = (profile: string, job: Job): Job => ({
   argv: ["env", `FLOTILLA_RIG_PROFILE=${profile}`, ...job.argv],
 });
 const inTurn = (...jobs: Job[]): Stage => ({ atOnce: 1, jobs });
+
+const setup = program("test/runner/setup.ts");
 
 /** The lease is long because another rig runs beside it. */
 const shortWalk =
@@ -97,7 +109,7 @@ function fileStages(
 export const stagesMatching = (filters: readonly string[]): Stage[] =>
   fileStages(testFiles.filter((file) => filters.some((filter) => file.includes(filter))));
 
-export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; stages(): Stage[] }>> = {
+export const tiers: Readonly<Record<string, Tier>> = {
   client: {
     stages: () =>
       fileStages(
@@ -128,12 +140,9 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
   },
   ci: {
     budgetMinutes: 28,
+    setup,
     stages: () => [
-      inTurn(
-        program("test/runner/setup.ts"),
-
-        onMachines("test/tools/demo/demo.ts"),
-      ),
+      inTurn(onMachines("test/tools/demo/demo.ts")),
       ...fileStages(
         ciRigFiles,
         [
@@ -152,8 +161,8 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
     ],
   },
   all: {
+    setup,
     stages: () => [
-      inTurn(program("test/runner/setup.ts")),
       ...fileStages(filesOf.all),
       inTurn(
         { ...onMachines("test/e2e/cluster/upgrade-compose.test.ts 0.6.0"), kind: "tests" },

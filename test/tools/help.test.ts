@@ -8,7 +8,7 @@ const recipes = readFileSync("justfile", "utf8").matchAll(/^([\w-]+) \*[A-Z]+:.*
 for (const [, name, command] of recipes)
   test(`just ${name} --help prints its usage`, () => {
     const help = execFileSync("sh", ["-c", `${command} --help`], { encoding: "utf8" });
-    assert.match(help, new RegExp(`^usage: just ${name} `, "i"));
+    assert.match(help, new RegExp(`^(usage:| {6}) just ${name} `, "im"));
   });
 
 test.run();
