@@ -6,7 +6,7 @@ import * as x509 from "@peculiar/x509";
 import { type Client, createClient } from "../api/client/client.ts";
 import type { Endpoint } from "../api/client/endpoint.ts";
 import type { ClientOptions } from "../api/client/sender.ts";
-import type { Credentials } from "../core/raft/peer.ts";
+import type { Credentials } from "../core/raft/connection.ts";
 import {
   algorithm,
   createAuthority,

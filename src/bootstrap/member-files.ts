@@ -3,7 +3,7 @@ import { stringify } from "smol-toml";
 import { fleetSocket, LOCAL_SOCKET } from "../api/client/endpoint.ts";
 import type { MachineFile } from "../core/lease/machine-files.ts";
 import { formatAddress } from "../core/raft/address.ts";
-import type { Credentials } from "../core/raft/peer.ts";
+import type { Credentials } from "../core/raft/connection.ts";
 import type { ClusterFile, ListedMachine } from "./cluster-file.ts";
 
 /** A public key that a machine must accept. */

@@ -1,7 +1,7 @@
 import type { MemberView } from "../api/contract/member.ts";
 import { hostOf } from "../core/raft/address.ts";
+import type { Credentials } from "../core/raft/connection.ts";
 import { nameOf } from "../core/raft/identity.ts";
-import type { Credentials } from "../core/raft/peer.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { beginCaReplacement, clientOf, writeIssued } from "./authority.ts";
 import type { ClusterFile } from "./cluster-file.ts";

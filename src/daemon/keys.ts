@@ -5,7 +5,7 @@ import ssh2 from "ssh2";
 import { expiryWarning } from "../api/contract/expiry.ts";
 import { generateKeyPair } from "../core/machine/ssh/keys.ts";
 import type { Identity } from "../core/machine/ssh/ssh.ts";
-import type { Credentials } from "../core/raft/peer.ts";
+import type { Credentials } from "../core/raft/connection.ts";
 import type { Clock } from "../util/clock.ts";
 import { writeDurably } from "../util/durable-file.ts";
 import { FlotillaError } from "../util/error.ts";

@@ -8,7 +8,7 @@ import type { Duplex } from "node:stream";
 import type { TLSSocket } from "node:tls";
 import type { Entrance } from "../api/server/caller.ts";
 import { json, sendReply } from "../api/server/route.ts";
-import type { Credentials } from "../core/raft/peer.ts";
+import type { Credentials } from "../core/raft/connection.ts";
 import { createStrangerLimit } from "../core/raft/stranger-limit.ts";
 import { FlotillaError } from "../util/error.ts";
 

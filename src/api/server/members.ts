@@ -3,8 +3,8 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import * as https from "node:https";
 import { text } from "node:stream/consumers";
+import type { Credentials } from "../../core/raft/connection.ts";
 import type { Consensus } from "../../core/raft/consensus.ts";
-import type { Credentials } from "../../core/raft/peer.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { forwardedHeader } from "./caller.ts";
 

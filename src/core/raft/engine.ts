@@ -125,6 +125,12 @@ export function forgoLeader({ raft }: RawNode, id: string): void {
     raft.electionElapsed = Math.max(raft.electionElapsed, raft.electionTimeout);
 }
 
+/** The requests for votes were lost if there was no connection. They are repeated in this member's turn, without another timeout. */
+export function resumeElection({ raft }: RawNode): void {
+  if (raft.state === StateType.StatePreCandidate)
+    raft.electionElapsed = Math.max(raft.electionElapsed, raft.electionTimeout);
+}
+
 export function roleOf(node: RawNode): Role {
   switch (node.raft.state) {
     case StateType.StateLeader:

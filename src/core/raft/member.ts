@@ -4,7 +4,14 @@ import type { Log } from "../../util/log.ts";
 import { type Announcement, announce } from "./announcement.ts";
 import type { Consensus, StateMachine } from "./consensus.ts";
 import type { Disk } from "./disk.ts";
-import { createEngine, defaultTiming, forgoLeader, SnapshotStatus, type Timing } from "./engine.ts";
+import {
+  createEngine,
+  defaultTiming,
+  forgoLeader,
+  resumeElection,
+  SnapshotStatus,
+  type Timing,
+} from "./engine.ts";
 import { openLogFile } from "./log-file.ts";
 import { type Loop, startLoop } from "./loop.ts";
 import { consensusOf } from "./member-consensus.ts";
@@ -107,6 +114,7 @@ async function listen(core: Core, loop: Loop, leave: () => void): Promise<void> 
       return true;
     },
     gone: (id) => report(() => forgoLeader(node, id)),
+    connected: () => report(() => resumeElection(node)),
     unreachable: (id) => report(() => node.reportUnreachable(id)),
     snapshotSent: (id, isSent) => {
       const { SnapshotFinish, SnapshotFailure } = SnapshotStatus;

@@ -86,7 +86,7 @@ function limited(entries: readonly Entry[], low: number, high: number, maxBytes:
 const entryOverheadBytes = 64;
 
 /** The approximate size of an entry in a message. */
-function sizeOf(entry: Entry | undefined): number {
+export function sizeOf(entry: Entry | undefined): number {
   const data: unknown = entry?.data;
   return entryOverheadBytes + (typeof data === "string" ? data.length : 0);
 }

@@ -6,19 +6,11 @@ import { describeError, FlotillaError } from "../../util/error.ts";
 import type { Log } from "../../util/log.ts";
 import { readAddress } from "./address.ts";
 import { type Announcement, haveCommonFormat } from "./announcement.ts";
+import { answerMs, answers, type Credentials, type Hello, helloSchema, speaksFor } from "./connection.ts";
 import { type Message, MessageType } from "./engine.ts";
 import { createFrameReader, maxFrameBytes } from "./frame.ts";
 import { decodeMessage } from "./message.ts";
-import {
-  answerMs,
-  answers,
-  type Credentials,
-  createPeer,
-  type Hello,
-  helloSchema,
-  type Peer,
-  speaksFor,
-} from "./peer.ts";
+import { createPeer, type Peer } from "./peer.ts";
 import { createStrangerLimit, type StrangerLimit } from "./stranger-limit.ts";
 import type { Transport, TransportHandler } from "./transport.ts";
 
@@ -54,6 +46,8 @@ export function createTlsTransport(options: TlsTransportOptions): Transport {
   let server: Server | undefined;
   /** All accepted connections, also those whose sender is not known yet. */
   const accepted = new Set<Socket>();
+  /** The greeting of each sender's newest connection for heartbeats. The end of a replaced one may arrive much later. */
+  const newest = new Map<string, Hello>();
 
   /** Undefined for an invalid address: an older version may have written one into the log, or a stranger may send one. */
   const dial = (to: string, at: string): Peer | undefined => {
@@ -66,6 +60,7 @@ export function createTlsTransport(options: TlsTransportOptions): Transport {
         place,
         hello: { cluster, from: id, to, address, announced },
         onSnapshotSent: (peer, isSent) => handler?.snapshotSent(peer, isSent),
+        onConnected: () => handler?.connected(),
         onRemoved: () => handler?.removed(),
       })
     );
@@ -81,13 +76,25 @@ export function createTlsTransport(options: TlsTransportOptions): Transport {
   const meet = ({ from, address: at }: Hello) => {
     if (!peers.has(from) && (strangers.has(from) || strangers.size < maxStrangers)) keep(strangers, from, at);
   };
-  const part = ({ from }: Hello) => keep(strangers, from, undefined);
+  const arrive = (hello: Hello) => {
+    if (!hello.isForLog) newest.set(hello.from, hello);
+    handler?.greeted(hello.from, hello.announced);
+  };
+  const part = (hello: Hello) => {
+    const { from } = hello;
+    if (newest.has(from) && newest.get(from) !== hello) return;
+    newest.delete(from);
+    keep(strangers, from, undefined);
+    handler?.gone(from);
+  };
 
   return {
     open: async (listener) => {
       handler = listener;
       const door = createStrangerLimit();
-      server = listenTls(options, (socket) => readMessages(socket, options, { door, meet, part }, listener));
+      server = listenTls(options, (socket) =>
+        readMessages(socket, options, { door, arrive, meet, part }, listener),
+      );
       server.on("connection", (socket) => {
         door.enter(socket);
         accepted.add(socket);
@@ -135,7 +142,12 @@ function listenTls({ credentials, log }: TlsTransportOptions, onSocket: (socket:
 function readMessages(
   socket: TLSSocket,
   { cluster, id, clock, log, announced, isRevoked = () => false }: TlsTransportOptions,
-  acquaintance: { readonly door: StrangerLimit; meet(hello: Hello): void; part(hello: Hello): void },
+  acquaintance: {
+    readonly door: StrangerLimit;
+    arrive(hello: Hello): void;
+    meet(hello: Hello): void;
+    part(hello: Hello): void;
+  },
   handler: TransportHandler,
 ): void {
   let hello: Hello | undefined;
@@ -163,7 +175,7 @@ function readMessages(
     cancel();
     acquaintance.door.know(socket);
     hello = said;
-    handler.greeted(said.from, said.announced);
+    acquaintance.arrive(said);
   };
   const read = createFrameReader(
     (text) => {
@@ -181,9 +193,7 @@ function readMessages(
   socket.on("close", () => {
     cancel();
     cancelAnswer?.();
-    if (!hello) return;
-    acquaintance.part(hello);
-    handler.gone(hello.from);
+    if (hello) acquaintance.part(hello);
   });
   socket.on("error", (error) => log("debug", `lost the connection to a peer: ${error.message}`));
   socket.on("data", (bytes) => {

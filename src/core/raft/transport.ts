@@ -9,6 +9,8 @@ export interface TransportHandler {
   receive(message: Message): boolean;
   /** The connection from `id` has ended: its process has ended, or another connection will follow. */
   gone(id: string): void;
+  /** A peer can be reached, for the first time or again. */
+  connected(): void;
   /** A message to `id` was dropped. */
   unreachable(id: string): void;
   /** A snapshot for `id` was sent, or could not be. */

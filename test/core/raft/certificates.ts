@@ -1,5 +1,5 @@
 import { webcrypto } from "node:crypto";
-import type { Credentials } from "../../../src/core/raft/peer.ts";
+import type { Credentials } from "../../../src/core/raft/connection.ts";
 
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 const dayMs = 86_400_000;

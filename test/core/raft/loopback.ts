@@ -3,12 +3,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Formats, formats } from "../../../src/core/format.ts";
 import { announce } from "../../../src/core/raft/announcement.ts";
+import type { Credentials } from "../../../src/core/raft/connection.ts";
 import type { Consensus, StateMachine } from "../../../src/core/raft/consensus.ts";
 import { openDisk } from "../../../src/core/raft/disk.ts";
 import { nameOf, openIdentity } from "../../../src/core/raft/identity.ts";
 import { foundMember } from "../../../src/core/raft/log-file.ts";
 import { openMember } from "../../../src/core/raft/member.ts";
-import type { Credentials } from "../../../src/core/raft/peer.ts";
 import { createTlsTransport } from "../../../src/core/raft/tls-transport.ts";
 import { sleep, systemClock } from "../../../src/util/clock.ts";
 import type { FlotillaError } from "../../../src/util/error.ts";
@@ -58,6 +58,7 @@ export async function createLoopback() {
     more: {
       readonly understood?: Formats;
       readonly onFatal?: (error: FlotillaError) => void;
+      readonly slowdown?: () => number;
       readonly onRemoved?: () => void;
     } = {},
   ): Promise<Consensus> => {

@@ -112,7 +112,7 @@ test("who has a certificate of another authority, or of another member, is not h
     return heard.length > 3;
   });
   assert.equal([...new Set(heard)], [honest.id]);
-  assert.equal(greeted, [honest.id]);
+  assert.equal([...new Set(greeted)], [honest.id]);
   assert.ok(log.some((line) => line.includes("n3.")));
   await Promise.all([transport, ...senders].map((each) => each.close()));
 });
