@@ -64,6 +64,38 @@ const replacements: ReadonlyMap<string, string> = new Map([
   ["f89b632b021dbb52", "mount.mariadb.sh"],
   ["cb7909b5c0b0263e", "mount.freeze.sh"],
   ["2fd667412e004473", "btrfs-copy.sh"],
+  // 0.8.0
+  ["96c3bc3cdd41510a", "save.files.sh"],
+  ["b40cdab72a9886d7", "save.redis.sh"],
+  ["b40cdab72a9886d7", "save.redis-rdb.sh"],
+  ["50038601505b28f1", "save.postgresql.sh"],
+  ["f56db162a42d6218", "save.mariadb.sh"],
+  ["6e602633899a6c71", "save.freeze.sh"],
+  ["71e354de528361bd", "archive.files.sh"],
+  ["c08cd3deab035ccf", "archive.redis.sh"],
+  ["c08cd3deab035ccf", "archive.redis-rdb.sh"],
+  ["6cb5ca54b8abb682", "archive.postgresql.sh"],
+  ["6dc3a9dbf336c0a4", "archive.mariadb.sh"],
+  ["a7a843abcfb5d39b", "archive.freeze.sh"],
+  ["55c79f4396862a32", "restore.files.sh"],
+  ["d16c9072b0d41053", "restore.redis.sh"],
+  ["d16c9072b0d41053", "restore.redis-rdb.sh"],
+  ["b44f72c43f790b1f", "restore.postgresql.sh"],
+  ["981f035eed441934", "restore.mariadb.sh"],
+  ["ba424b8acfc83357", "restore.freeze.sh"],
+  ["84030c19afc264c1", "restore-archive.files.sh"],
+  ["8fbb931467d078f5", "restore-archive.redis.sh"],
+  ["8fbb931467d078f5", "restore-archive.redis-rdb.sh"],
+  ["5fa2048331309808", "restore-archive.postgresql.sh"],
+  ["47cd05aa79ff88f3", "restore-archive.mariadb.sh"],
+  ["dbd6a6c39f8f15a8", "restore-archive.freeze.sh"],
+  ["9762376d7389451d", "mount.files.sh"],
+  ["3ee57ba3b5a73f93", "mount.redis.sh"],
+  ["3ee57ba3b5a73f93", "mount.redis-rdb.sh"],
+  ["a62b19d3487aa14f", "mount.postgresql.sh"],
+  ["7e26d1fabf32ad6a", "mount.mariadb.sh"],
+  ["a2087bca781a4a35", "mount.freeze.sh"],
+  ["3c79e39cf1479cd3", "btrfs-copy.sh"],
 ]);
 
 export const programHash = (text: string): string =>
@@ -75,6 +107,7 @@ export const replacementOf = (text: string): string | undefined => replacements.
 const composeScripts = [
   "3983ceb743feabfd", // 0.6.0
   "534023738694739d", // 0.7.0
+  "c2e59e3e5e6ce553", // 0.8.0
 ];
 
 export const isReleasedComposeScript = (text: string): boolean => composeScripts.includes(programHash(text));

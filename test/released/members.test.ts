@@ -97,6 +97,12 @@ const seenByLeader = ["state", "reasons", "pending", "status", "reason", "member
 const withoutSeen = (rows: readonly object[]) =>
   rows.map((row) => Object.fromEntries(Object.entries(row).filter(([name]) => !seenByLeader.includes(name))));
 
+/** These logs continue after the snapshot, with suspected machines, handovers and backups. */
+const changedLater = {
+  ece27a8: /^\/(machines\/\d\/(status|suspected|granted)|backups\/5\/1\/isLate)/,
+  "91beda8": /^\/(machines\/\d\/granted|backups\/\d\/1\/(at|isLate)):/,
+};
+
 async function expectWhole({ commit, listed, text, state }: Release, member: Member): Promise<void> {
   const { replica } = member;
   const now = await shown(member);
@@ -117,12 +123,8 @@ async function expectWhole({ commit, listed, text, state }: Release, member: Mem
   const saved = state();
   // After the snapshot these members handed over leadership as they stopped, which granted a longer lease.
   if (commit === "1601904") for (const machine of saved.machines) machine.granted = { termMs: 10_000 };
-  // These logs continue on an overloaded host, where machines became suspect and a backup late.
-  const isChangedLater = (difference: string) =>
-    commit === "ece27a8" &&
-    /^\/(machines\/\d\/(status|suspected|granted)|backups\/5\/1\/isLate)/.test(difference);
   assert.equal(
-    lacking(saved, JSON.parse(replica.snapshot())).filter((one) => !isChangedLater(one)),
+    lacking(saved, JSON.parse(replica.snapshot())).filter((one) => !changedLater[commit]?.test(one)),
     [],
   );
 }
@@ -177,6 +179,7 @@ for (const release of releases)
         if (each) leaders.push(each);
         leader = each ?? leader;
       });
+    await until("a leader", () => leader !== undefined);
     await until("the newest format", () =>
       members.every(({ replica }) => replica.state.format === formats.max),
     );

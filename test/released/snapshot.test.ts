@@ -57,6 +57,9 @@ for (const { commit, path, state } of clusters)
       machines,
       rebootRound: _,
       rollouts: __,
+      repairs: _repairs,
+      lastAlertId: _lastAlertId,
+      volumes: attached = [],
       replicaSets = [],
       syncVolumes = [],
       ...kept
@@ -65,6 +68,11 @@ for (const { commit, path, state } of clusters)
     assert.equal(lacking({ ...kept, restored: undefined }, { ...now, restored: undefined }), []);
     assert.is(now.rebootRound, null, "a rolling reboot of the old cluster does not continue");
     assert.equal(now.rollouts, [], "nor does a rollout");
+    assert.equal(now.repairs, [], "nor does a repair");
+    assert.is(now.lastAlertId, null, "the new log numbers its events from 1");
+    // The old cluster attached these volumes, so the new one must take them over.
+    const foreign = attached.map(([name, { steps: _, ...volume }]) => [name, { ...volume, isOurs: false }]);
+    assert.equal(lacking(foreign, now.volumes), []);
     // A replica set keeps its data and machines, and chooses its primary again.
     const sets = replicaSets.map(([name, { data, secret, directory, seats }]) => [
       name,

@@ -181,11 +181,11 @@ test("a host in the proxy's routes belongs to its service, and can move into the
 
 test("a proxy of release 0.5.0 gets the file that it knows", async () => {
   const { submit, files } = await scene();
-  // The archives are in the order of their commits' names: 0.6.0, 0.7.0, then 0.5.0.
+  // The archives are in the order of their commits' names: 0.5.0 is the last.
   const text = (await (await renderArgument("caddy.service", ["routes=a.test=a.service"])).earlier()).at(-1);
   await submit({ name: "ingress.service", text }, service("a.service", 8000, "b.test"));
   assert.match(files.at(-1), /^UPSTREAM_1="\S+:8000"\n$/);
-  assert.is((await (await renderArgument("caddy.service", [])).earlier()).length, 2, "0.5.0 requires routes");
+  assert.is((await (await renderArgument("caddy.service", [])).earlier()).length, 3, "0.5.0 requires routes");
 });
 
 test("an instance that is down is not listed, although no other runs", async () => {

@@ -7,7 +7,7 @@ import { withoutMembership } from "../../../../src/features/containers/options/c
 import { placeholderScript } from "../../../../src/features/containers/scripts/compose.ts";
 import { workspaceSuite } from "../../../cli/workspace.ts";
 import { releasedComposeScript } from "../../../released/compose-script.ts";
-import { latest } from "../../../released/release.ts";
+import { release070 } from "../../../released/release.ts";
 import { fakeGenerator } from "./generator.ts";
 
 const test = workspaceSuite("apply a Compose directory");
@@ -179,7 +179,7 @@ test("a mounted directory is not searched for units, and its archive depends onl
 });
 
 test("a container keeps the script of an earlier release until it changes", async ({ write, run, units }) => {
-  const earlier = releasedComposeScript(latest);
+  const earlier = releasedComposeScript(release070);
   const scriptOf = (service: string) =>
     units.get(`shop-${service}.service`).files.find(({ name }) => name === "shop.prepare.sh").text;
   const release = (db: number, scale: number) =>
