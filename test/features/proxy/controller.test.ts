@@ -159,12 +159,19 @@ test("a route that another service has is refused", async () => {
     await refusal(service("b.service", 8001, "http://a.test")),
     "a.service serves a.test with TLS",
   );
-  assert.match(await refusal(service("b.service", 8001, "xn--0.test")), "not valid Punycode");
   assert.equal([...replica.state.units.keys()], ["a.service"]);
   assert.is(
     await refusal(service("b.service", 8001, "a.test/api"), service("a.service", 8000, "a.test")),
     "accepted",
   );
+});
+
+test("every Punycode label of a route must be valid", async () => {
+  const { refusal } = await scene();
+  for (const host of ["xn--0.test", "xn--bcher-kva.xn--0.test", "xn--99999999999a.test"])
+    assert.match(await refusal(service("a.service", 8000, host)), "not valid Punycode");
+  for (const host of ["xn--bcher-kva.test", "axn--0.test"])
+    assert.is(await refusal(service("a.service", 8000, host)), "accepted");
 });
 
 test("a host in the proxy's routes belongs to its service, and can move into the service's unit file", async () => {
