@@ -7,7 +7,16 @@ const inFolder = (folder: string, names: string): string[] =>
     .split(/\s+/)
     .map((name) => `${folder}/${name}.test.ts`);
 
-/** These need no machines, but are too slow for `npm test`. `just ci` runs them. */
+/** These take too much processor time for `npm test`. `just ci` and the hosted workflow run them. */
+export const costlyFiles = inFolder(
+  "test",
+  `features/apply/commands/compose features/apply/commands/apply api/views/unit-cache bootstrap/run cli/shells compat/released-templates`,
+);
+
+/** Likewise, but these only compute, so `just ci` can run them at a low priority beside the rigs. */
+export const longFiles = inFolder("test", "tools/sim/cluster tools/fuzz/fuzz core/raft/simulation");
+
+/** These need no machines, but are slow. Only `just ci` runs them. */
 export const slowFiles = inFolder(
   "test",
   `cli/transcript core/leader/requests/large-submissions daemon/alone install page/browser template/parameters-stay-text
@@ -27,16 +36,14 @@ export const clientPaths = [
 /** These tests of the client use /proc or util-linux themselves. */
 export const linuxClientFiles = inFolder("test/cli", "machine-names shells socket-owner ssh");
 
-/**
- * The rig tests of `just ci`, which leaves standbys and backups to the short walk of the soak. Long files come first, so that
- * parallel rigs end together.
- */
+/** The rig tests of `just ci`. Long files come first, so that parallel rigs end together. */
 export const ciRigFiles = inFolder(
   "test/e2e",
   `failover/outage storage/replica-set power/compose
+  docs/readme cluster/bootstrap backups/declared-backup units/repair storage/pool-scripts
   cluster/upgrade-released units/health
   cluster/restore cluster/reboots failover/address cluster/security units/dns
-  cluster/monitoring machine/machine failover/lease
+  cluster/monitoring machine/machine failover/lease failover/leader-change
   power/sync docs/tutorial`,
 );
 
@@ -56,12 +63,3 @@ export const solitaryFiles = inFolder(
 
 /** These import TypeScript by an absolute path or in a child process, so `npm test` runs them under tsx, uncompiled. */
 export const uncompiledFiles = inFolder("test", "cli/hangup released/format");
-
-/** These compute for long. `npm test` starts them first, so that no core is idle at the end. */
-export const longFiles = inFolder("test", "tools/sim/cluster tools/fuzz/fuzz core/raft/simulation");
-
-/** These mostly wait while the client watches a started unit. `npm test` runs them in turn, beside the others. */
-export const waitingFiles = inFolder(
-  "test",
-  "features/apply/commands/compose features/apply/commands/apply compat/earlier-rendering cli/releases",
-);

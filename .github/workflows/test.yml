@@ -1,4 +1,4 @@
-# The first tier of docs/internals/testing.md. The others need root on a Debian host.
+# The first tier of docs/internals/testing.md, and the costly files of the second. Rig tests need root on a Debian host.
 name: Test
 
 on: [push, pull_request]
@@ -26,7 +26,7 @@ jobs:
         with:
           node-version: ${{ matrix.node }}
           cache: npm
-      - run: npm ci && npm test
+      - run: npm ci && npm test -- --tier hosted
 
   client:
     runs-on: macos-latest

@@ -3,13 +3,13 @@ import { availableParallelism } from "node:os";
 import {
   ciRigFiles,
   clientPaths,
+  costlyFiles,
   linuxClientFiles,
   longFiles,
   sharingFiles,
   slowFiles,
   solitaryFiles,
   uncompiledFiles,
-  waitingFiles,
 } from "../tiers.ts";
 import { filesBelow } from "./compile.ts";
 import { compiledPath } from "./compiled.ts";
@@ -42,7 +42,7 @@ const LATE_OPTIMIZER = process.version.startsWith("v20.") ? ["--interrupt-budget
 
 const isRigFile = (file: string): boolean => file.startsWith("test/e2e/");
 const testFiles = filesBelow("test", ".test.ts");
-const ciFiles = [...slowFiles, ...ciRigFiles, ...sharingFiles];
+const ciFiles = [...longFiles, ...costlyFiles, ...slowFiles, ...ciRigFiles, ...sharingFiles];
 const otherFiles = testFiles.filter((file) => !ciFiles.includes(file));
 
 export const filesOf = {
@@ -50,6 +50,8 @@ export const filesOf = {
   ci: ciFiles,
   all: otherFiles.filter(isRigFile),
 };
+
+const hostedFiles = [...longFiles, ...costlyFiles, ...filesOf.plain];
 
 const scripts = ["src", "templates", "test"]
   .flatMap((folder) => filesBelow(folder, ".sh"))
@@ -82,6 +84,20 @@ const withProfile = (profile: string, job: Job): Job => ({
 });
 const inTurn = (...jobs: Job[]): Stage => ({ atOnce: 1, jobs });
 
+const checks: readonly Job[] = [
+  tool("lint", "node_modules/.bin/biome", "check", "."),
+  tool("types", "node_modules/.bin/tsc", "--noEmit"),
+  // Features add fields to the core's types. Without them, any use of such a field in the core is an error.
+  tool("types of the core alone", "node_modules/.bin/tsc", "--noEmit", "-p", "src/core"),
+  tool("types of the web UI", "node_modules/.bin/tsc", "--noEmit", "-p", "src/page"),
+];
+
+const compiledStage = (files: readonly string[], before: readonly Job[] = []): Stage => ({
+  // Many files spend their time waiting.
+  atOnce: CORES + 1,
+  jobs: [...before, ...files.map(plainJob)],
+});
+
 const setup = program("test/runner/setup.ts");
 
 /** The lease is long because another rig runs beside it. */
@@ -113,35 +129,18 @@ export const tiers: Readonly<Record<string, Tier>> = {
   client: {
     stages: () =>
       fileStages(
-        filesOf.plain.filter(
+        hostedFiles.filter(
           (file) => clientPaths.some((path) => file.startsWith(path)) && !linuxClientFiles.includes(file),
         ),
       ),
   },
-  plain: {
-    budgetMinutes: 5,
-    stages: () => [
-      {
-        // Many files spend their time waiting.
-        atOnce: CORES + 1,
-        jobs: [
-          tool("lint", "node_modules/.bin/biome", "check", "."),
-          tool("types", "node_modules/.bin/tsc", "--noEmit"),
-          // Features add fields to the core's types. Without them, any use of such a field in the core is an error.
-          tool("types of the core alone", "node_modules/.bin/tsc", "--noEmit", "-p", "src/core"),
-          tool("types of the web UI", "node_modules/.bin/tsc", "--noEmit", "-p", "src/page"),
-          ...[...new Set([...longFiles, ...filesOf.plain])]
-            .filter((file) => !waitingFiles.includes(file))
-            .map(plainJob),
-        ],
-        background: waitingFiles.map(plainJob),
-      },
-    ],
-  },
+  plain: { budgetMinutes: 5, stages: () => [compiledStage(filesOf.plain, checks)] },
+  hosted: { stages: () => [compiledStage(hostedFiles, checks)] },
   ci: {
-    budgetMinutes: 28,
+    budgetMinutes: 45,
     setup,
     stages: () => [
+      compiledStage(costlyFiles),
       inTurn(onMachines("test/tools/demo/demo.ts")),
       ...fileStages(
         ciRigFiles,
@@ -155,7 +154,7 @@ export const tiers: Readonly<Record<string, Tier>> = {
         [
           ...slowFiles.map((file) => fileJob(file)),
           tool("shellcheck", "shellcheck", ".ci/run", ...scripts),
-          program("test/tools/sim/main.ts --scenes --seeds 1"),
+          ...longFiles.map(plainJob),
         ],
       ),
     ],
