@@ -33,6 +33,7 @@ test("~/.ssh/config counts as ssh reads it: paths with blanks, and variables", (
   const said = (key: string) => lines.find((line) => line.startsWith(`${key} `))?.slice(key.length + 1);
   assert.is(said("hostname"), "192.0.2.11");
   assert.is(said("user"), "ops");
+  assert.is(said("serveraliveinterval"), "15");
   // ssh fills it in when it opens the file.
   assert.match(said("identityfile") ?? "", /^\$\{HOME\}\/\.ssh\/id$/);
   assert.is(said("identityagent"), `${home}/Group Containers/agent.sock`);

@@ -34,6 +34,9 @@ export function parseDestination(text: string): Destination {
 /** Options of ssh_config(5) that apply unless the configuration of this user or this host sets them. */
 export type Defaults = Readonly<Record<string, string>>;
 
+/** A NAT may forget a connection after 30 s of silence. A session still outlasts an interruption of five minutes. */
+const keepAlive: Defaults = { ServerAliveInterval: "15", ServerAliveCountMax: "20" };
+
 /** Makes a temporary directory, and removes it at the end of the command. */
 export function ownDirectory(): string {
   const directory = makeSocketDirectory();
@@ -56,7 +59,11 @@ export function sshArguments(
   // Earlier versions of flotillactl saved hosts here.
   const files = [...known, join(home, ".flotillactl", "known_hosts")];
   const config = join(directory, "config");
-  const lines = Object.entries({ UserKnownHostsFile: files.map(inConfig).join(" "), ...defaults });
+  const lines = Object.entries({
+    UserKnownHostsFile: files.map(inConfig).join(" "),
+    ...keepAlive,
+    ...defaults,
+  });
   // A named key turns off ssh's default keys, which a jump host may need.
   if (sshIdentityFile) for (const path of defaultKeyPaths()) lines.push(["IdentityFile", inConfig(path)]);
   writeFileSync(

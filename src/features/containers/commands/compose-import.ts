@@ -171,7 +171,15 @@ const runnerOn =
   async (words, input, onLine) => {
     const script = withDurableWrites(shellScript("features/containers/scripts/import.sh"));
     const command = loginCommand(["sh", "-c", asRoot, "sh", "bash", "-c", script, "import", ...words]);
-    const settings = ["-T", "-o", "ControlPath=none", "-o", "ServerAliveInterval=15"];
+    const settings = [
+      "-T",
+      "-o",
+      "ControlPath=none",
+      "-o",
+      "ServerAliveInterval=15",
+      "-o",
+      "ServerAliveCountMax=3",
+    ];
     const child = startSsh(
       [...settings, ...machineSshArguments(options, machine), command],
       ["pipe", "pipe", "pipe"],
