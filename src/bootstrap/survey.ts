@@ -54,6 +54,7 @@ async function surveyMachine(connection: Connection): Promise<Survey> {
   const nowS = () => Date.now() / 1000;
   const before = nowS();
   const { stdout, stderr } = await runScript(connection, { shell: "sh", text: surveyScript });
+  const marginS = (nowS() - before) / 2;
   const heldKeys = await runScript(connection, {
     shell: "sh",
     text: shellScript("bootstrap/scripts/lasting-keys.sh"),
@@ -61,7 +62,13 @@ async function surveyMachine(connection: Connection): Promise<Survey> {
     outputBytesMax: authorizedKeysBytesMax,
     failure: { code: "machine-survey-failed", message: (why) => `cannot read authorized_keys: ${why}` },
   });
-  return parseSurvey(stdout, { stderr, at, nowS: (before + nowS()) / 2, authorizedKeys: heldKeys.stdout });
+  return parseSurvey(stdout, {
+    stderr,
+    at,
+    nowS: before + marginS,
+    marginS,
+    authorizedKeys: heldKeys.stdout,
+  });
 }
 
 /** Reads the lines of the survey script. Throws "machine-survey-failed". */
@@ -71,8 +78,10 @@ export function parseSurvey(
     stderr,
     at,
     nowS,
+    marginS,
     authorizedKeys,
-  }: Readonly<Record<"stderr" | "at" | "authorizedKeys", string>> & { readonly nowS: number },
+  }: Readonly<Record<"stderr" | "at" | "authorizedKeys", string>> &
+    Readonly<Record<"nowS" | "marginS", number>>,
 ) {
   const lines = output.split("\n").map((line) => /^(\S+)(?: (.+))?$/.exec(line) ?? []);
   const facts = new Map(lines.map(([, key = "", value = ""]) => [key, value]));
@@ -82,6 +91,8 @@ export function parseSurvey(
   return {
     /** The difference of its clock from ours, in seconds. */
     clockOffsetS: Number(facts.get("now-s") ?? nowS) - nowS,
+    /** How wrong that may be, because the clock was read at some time during a command. */
+    clockMarginS: marginS,
     /** Where commands and Node are installed. */
     prefix: facts.get("prefix") ?? "/usr/local",
     /** `Linux x86_64` */

@@ -155,12 +155,20 @@ const clockSpreadMaxS = 2;
 
 /** Warns if the members' clocks differ. Leases do not depend on that, but certificates and logs do. */
 export function judgeClocks(
-  members: readonly { readonly name: string; readonly survey: Pick<Survey, "clockOffsetS"> }[],
+  members: readonly {
+    readonly name: string;
+    readonly survey: Pick<Survey, "clockOffsetS" | "clockMarginS">;
+  }[],
 ): MachineProblem | undefined {
-  const sorted = [...members].sort((a, b) => a.survey.clockOffsetS - b.survey.clockOffsetS);
-  const [first, last] = [sorted[0], sorted.at(-1)];
+  const clocks = members.map(({ name, survey: { clockOffsetS, clockMarginS } }) => ({
+    name,
+    earliestS: clockOffsetS - clockMarginS,
+    latestS: clockOffsetS + clockMarginS,
+  }));
+  const [first] = clocks.toSorted((a, b) => a.latestS - b.latestS);
+  const [last] = clocks.toSorted((a, b) => b.earliestS - a.earliestS);
   if (!first || !last) return undefined;
-  const spreadS = last.survey.clockOffsetS - first.survey.clockOffsetS;
+  const spreadS = last.earliestS - first.latestS;
   if (spreadS <= clockSpreadMaxS) return undefined;
   return {
     message: `the clock of ${last.name} is ${Math.round(spreadS)} s ahead of the clock of ${first.name}`,

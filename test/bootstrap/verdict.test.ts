@@ -114,7 +114,12 @@ test("clones of one disk", () => {
 });
 
 test("clocks that disagree", () => {
-  const at = (name: string, clockOffsetS: number) => ({ name, survey: { clockOffsetS } });
+  const at = (name: string, clockOffsetS: number, clockMarginS = 0) => ({
+    name,
+    survey: { clockOffsetS, clockMarginS },
+  });
+  assert.is(judgeClocks([at("m1", 0), at("slow", -13, 14)]), undefined);
+  assert.match(judgeClocks([at("m1", 0), at("m2", 9), at("slow", -13, 14)]).message, /m2 is 9 s .* m1/);
   assert.is(judgeClocks([at("m1", 0.4), at("m2", -1)]), undefined);
   assert.is(
     judgeClocks([at("m1", 0), at("m2", 90), at("m3", 1)])?.message,
