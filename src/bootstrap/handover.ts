@@ -1,6 +1,8 @@
 import type { Client } from "../api/client/client.ts";
 import type { MachineView } from "../api/contract/machine.ts";
 import type { MemberView } from "../api/contract/member.ts";
+import { introducedIn } from "../core/format.ts";
+import { nameOf } from "../core/raft/identity.ts";
 import { FlotillaError } from "../util/error.ts";
 import { type Run, waitFor } from "./run.ts";
 
@@ -11,9 +13,45 @@ export interface RunningCluster {
   readonly ready: ReadonlySet<string>;
 }
 
+const QUORUM_LIMIT_MS = 15_000;
 const READY_LIMIT_MS = 30_000;
 /** Leaders of earlier releases take part in an upgrade, and they give their reasons only as text. */
 const SLOWNESS = /timed out|respon[sd]|ready|expired|hangs|was closed/;
+const SLOW_HINT =
+  "run flotillactl list-machines to see the reason; if they are slow, raise lease.ttl_ms in cluster.toml or --ssh-timeout, and run bootstrap again";
+
+/**
+ * Waits until the other voters are a quorum by themselves, or are all up, and returns them. Of two members, one alone is no quorum.
+ * Rejects if that depends on members that have failed in this run, because they may be overloaded.
+ */
+export async function untilQuorum(
+  run: Run,
+  { client }: RunningCluster,
+  own: string | undefined,
+): Promise<readonly MemberView[]> {
+  const limit = {
+    ms: QUORUM_LIMIT_MS,
+    message: "cannot restart the member: too few other members are up, so the cluster would lose quorum",
+    hint: "check `flotillactl member list`, start or remove the members that are down, then run bootstrap again",
+  };
+  const others = await waitFor(run, limit, async () => {
+    const { members } = await client.call("GET /v1/members");
+    const voters = members.filter(({ id, isVoter }) => isVoter && id !== own);
+    return areEnough(voters, []) ? voters : undefined;
+  });
+  const failed = others.map(({ id }) => nameOf(id)).filter(run.report.hasFailed);
+  if (areEnough(others, failed)) return others;
+  throw new FlotillaError(
+    "restart-failed",
+    `flotillad was not restarted, because the quorum would depend on ${failed.join(", ")}, where bootstrap has failed`,
+    { hint: "correct the errors above, then run bootstrap again" },
+  );
+}
+
+function areEnough(others: readonly MemberView[], failed: readonly string[]): boolean {
+  const up = others.filter(({ id, status }) => status === "up" && !failed.includes(nameOf(id))).length;
+  return up === others.length || up > (others.length + 1) / 2;
+}
 
 /** Waits until the machines are ready again. `onMissing` gets the others after each poll. */
 export async function untilReady(
@@ -25,7 +63,7 @@ export async function untilReady(
   const limit = {
     ms: READY_LIMIT_MS,
     message: `some machines did not become ready again ${when}`,
-    hint: "run flotillactl list-machines to see the reason; if they are slow, raise lease.ttl_ms in cluster.toml or --ssh-timeout, and run bootstrap again",
+    hint: SLOW_HINT,
   };
   await waitFor(run, limit, async () => {
     const { machines } = await client.machines();
@@ -46,8 +84,9 @@ export async function handOver(
   others: readonly MemberView[],
 ): Promise<void> {
   const { client } = cluster;
+  const endHold = await holdForOlderLeader(run, cluster, own);
   const successor = await transfer(client, own, others);
-  if (successor === undefined) return;
+  if (successor === undefined) return endHold?.();
   let refusedSinceMs = new Map<string, number>();
   let isRefused = false;
   try {
@@ -61,6 +100,47 @@ export async function handOver(
     if (isRefused) await client.call("POST /v1/members/:id/lead", { path: { id: own } });
     throw error;
   }
+  await endHold?.();
+}
+
+/** Leaders before this format (0.8.0) extend the leases for a handover to 10 s, or not at all. */
+const LONG_HANDOVER_FORMAT = 13;
+const SHORT_HANDOVER_MS = 10_000;
+
+/**
+ * Gives the handover of an older leader three TTLs, by a maintenance. Unlike a longer TTL, that disconnects no machine, and ends by
+ * itself if bootstrap fails. Returns the function that ends it earlier, unless none was needed.
+ */
+async function holdForOlderLeader(
+  run: Run,
+  { client, ready }: RunningCluster,
+  own: string,
+): Promise<(() => Promise<void>) | undefined> {
+  const { members } = await client.call("GET /v1/members");
+  const leader = members.find(({ id, role }) => id === own && role === "leader");
+  if (!leader?.format || leader.format >= LONG_HANDOVER_FORMAT || members.length === 1) return undefined;
+  if (members.some(({ format }) => format && format < introducedIn["failover-delay"])) return undefined;
+  const { ttlMs } = await client.call("GET /v1/lease");
+  if (3 * ttlMs <= SHORT_HANDOVER_MS || (await client.call("GET /v1/maintenance")).isOn) return undefined;
+  // The fourth TTL is for the machines' confirmations.
+  const { until } = await client.call("POST /v1/maintenance", { body: { durationMs: 4 * ttlMs } });
+  const limit = {
+    ms: ttlMs,
+    message: "some machines did not extend their leases for the handover",
+    hint: SLOW_HINT,
+  };
+  await waitFor({ ...run, patienceMs: 0 }, limit, async () => {
+    const { machines } = await client.machines();
+    return (
+      machines.every(({ id, maintenance }) => !ready.has(id) || maintenance?.isConfirmed !== false) ||
+      undefined
+    );
+  });
+  return async () => {
+    // An operator may have begun a maintenance meanwhile.
+    if ((await client.call("GET /v1/maintenance")).until === until)
+      await client.call("DELETE /v1/maintenance");
+  };
 }
 
 /** Tries the others in turn, beginning with those that can log in everywhere. Returns the new leader, if one was needed. */

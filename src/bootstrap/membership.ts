@@ -7,7 +7,7 @@ import { nameOf } from "../core/raft/identity.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { type ClusterCredentials, clientOf } from "./authority.ts";
 import { describeLease } from "./enrolment.ts";
-import { handOver, type RunningCluster, untilReady } from "./handover.ts";
+import { handOver, type RunningCluster, untilQuorum, untilReady } from "./handover.ts";
 import { isForRestart, type Preparation, type Quorum } from "./plan.ts";
 import { problemOfError, type Run, waitFor } from "./run.ts";
 import {
@@ -144,7 +144,7 @@ async function restartMember(
   restarts: MemberRestarts,
 ): Promise<void> {
   const { connection } = site;
-  const others = await untilQuorum(run, site, restarts);
+  const others = await untilQuorum(run, restarts, site.survey.identity?.id);
   if (site.survey.identity) await handOver(run, restarts, site.survey.identity.id, others);
   await changeOver(connection, change);
   try {
@@ -156,27 +156,6 @@ async function restartMember(
   }
   await settleChangeover(connection);
   await untilReady(run, restarts, `after the restart of ${site.machine.name}`);
-}
-
-/**
- * Waits until the other voters are a quorum by themselves, or are all up, and returns them. Of two members, one alone is no quorum.
- */
-async function untilQuorum(
-  run: Run,
-  { survey }: Site,
-  { client }: MemberRestarts,
-): Promise<readonly MemberView[]> {
-  const limit = {
-    ms: backLimitMs,
-    message: "cannot restart the member: too few other members are up, so the cluster would lose quorum",
-    hint: "check `flotillactl member list`, start or remove the members that are down, then run bootstrap again",
-  };
-  return waitFor(run, limit, async () => {
-    const { members } = await client.call("GET /v1/members");
-    const others = members.filter(({ id, isVoter }) => isVoter && id !== survey.identity?.id);
-    const up = others.filter(({ status }) => status === "up").length;
-    return up === others.length || up > (others.length + 1) / 2 ? others : undefined;
-  });
 }
 
 /** Waits until the member serves its API, knows a leader and has the leader's log. */
@@ -405,7 +384,7 @@ async function join(
   const limit = {
     ms: joinLimitMs,
     message: `${id} did not catch up with the leader`,
-    hint: `check that the members can reach each other on TCP port ${run.file.memberPort}, and check \`journalctl -u flotillad\` on the machine`,
+    hint: `check that the members can reach each other on TCP port ${run.file.memberPort}, also with full-sized packets (MTU), and check \`journalctl -u flotillad\` on the machine`,
   };
   await waitFor(run, limit, async () => {
     const member = (await client.call("GET /v1/members")).members.find((each) => each.id === id);

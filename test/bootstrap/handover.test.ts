@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { handOver } from "../../src/bootstrap/handover.ts";
+import { handOver, untilQuorum } from "../../src/bootstrap/handover.ts";
 import { createReport } from "../../src/bootstrap/run.ts";
 import { warnIfUnstable } from "../../src/bootstrap/stability.ts";
 import { FlotillaError } from "../../src/util/error.ts";
@@ -12,6 +12,9 @@ function scene({
   patienceMs = 10_000,
   failing = "",
   isLate = false,
+  format = 13,
+  ttlMs = 8_000,
+  isInMaintenance = false,
   b = {},
   machine = {},
   events = [],
@@ -27,6 +30,8 @@ function scene({
   const members = () =>
     [{ id: "a" }, { id: "b", ...b }, { id: "c" }].map((one) => ({
       status: "up",
+      isVoter: true,
+      format,
       certificateEnds: null,
       role: one.id === leader ? "leader" : "follower",
       ...one,
@@ -39,7 +44,11 @@ function scene({
       ],
     }),
     call: async (route, request) => {
-      if (route.startsWith("GET")) return { members: members(), events };
+      if (route.endsWith("/maintenance")) {
+        if (!route.startsWith("GET")) transfers.push(request ? `hold ${request.body.durationMs}` : "end");
+        return { isOn: isInMaintenance };
+      }
+      if (route.startsWith("GET")) return { members: members(), events, ttlMs };
       const { id } = request.path;
       transfers.push(id);
       if (!failing.includes(id) || isLate) leader = id;
@@ -79,6 +88,30 @@ test("a member that cannot log in or does not take over is passed over", async (
   assert.is(await scene({ b: { loginFailures: { m1: "rejected" } } }).handOver(), "c");
   assert.is(await scene({ failing: "b" }).handOver(), "b,c");
   assert.is(await scene({ failing: "bc" }).handOver(), "b,c transfer-failed");
+});
+
+test("a leader before 0.8.0 hands over in maintenance mode, unless the leases are long enough", async () => {
+  assert.is(await scene({ format: 12 }).handOver(), "hold 32000,b,end");
+  assert.is(await scene({ format: 12, ttlMs: 2_400 }).handOver(), "b");
+  assert.is(await scene({ format: 12, isInMaintenance: true }).handOver(), "b");
+  const machine = { maintenance: { isConfirmed: false } };
+  assert.is(await scene({ format: 12, machine }).handOver(), "hold 32000 timed-out");
+});
+
+test("a member is not restarted if the quorum would depend on members that have failed", async () => {
+  const restart = (names: string, failed: string) => {
+    const run = { clock: { now: () => 0 }, report: createReport(() => {}, 0) };
+    for (const name of failed) run.report.fail(name, { message: "timed out" });
+    const members = [...names].map((name) => ({ id: `${name}.1`, isVoter: true, status: "up" }));
+    return untilQuorum(run, { client: { call: async () => ({ members }) } }, "a.1").then(
+      () => "allowed",
+      ({ message }) => message,
+    );
+  };
+  assert.match(await restart("abc", "bc"), "would depend on b, c");
+  assert.match(await restart("abc", "c"), "would depend on c");
+  assert.is(await restart("abc", "w"), "allowed");
+  assert.is(await restart("abcde", "c"), "allowed");
 });
 
 test("an upgrade warns of present and recent instability", async () => {
