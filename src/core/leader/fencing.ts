@@ -2,7 +2,9 @@ import { sleep } from "../../util/clock.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { isObeying } from "../cluster/machines.ts";
 import type { Answer, MachineRecord } from "../cluster/state.ts";
+import { waitFor } from "../lease/bound.ts";
 import { describeDevice, type FenceAction, type FenceDevice, powerOf } from "../lease/fence-device.ts";
+import { blackoutWithinMs, TOLERATED_BLACKOUT_MS } from "../lease/tolerance.ts";
 import { hostOf } from "../raft/address.ts";
 import { isExclusive } from "../schedule/exclusive.ts";
 import type { View } from "../schedule/view.ts";
@@ -26,7 +28,7 @@ import { agreeOn, type Concern, createQueue, type Part } from "./queue.ts";
 //
 // A suspect machine with a fencing device and exclusive units also passes through these steps:
 //
-//   waiting       For the device's delay, and until another machine is ready to take over.
+//   waiting       For the device's delay and a tolerated blackout, and until another machine is ready to take over.
 //   probing       A majority of the members must get no response from it. Otherwise it waits again.
 //   recording     The intent is committed, which also confirms the leadership.
 //   powering off  The device must then report "off". After a failure the machine waits again.
@@ -113,7 +115,7 @@ export function createFencing({ context, operate, isReady }: FencingOptions): Fe
     await propose({ kind: "fence-ended", machine: id, message: `machine ${id}: ${what}` });
   };
   const watch = async (id: string, signal: AbortSignal): Promise<void> => {
-    await sleep(clock, view.state.machines.get(id)?.fence?.delayMs ?? 0);
+    await sleep(clock, deviceWaitMs(context, id));
     while (!signal.aborted) await sleep(clock, await attempt(id, signal));
   };
   const runTest = async (id: string, device: FenceDevice, isOff: boolean): Promise<FenceTest> => {
@@ -164,6 +166,22 @@ export function createFencing({ context, operate, isReady }: FencingOptions): Fe
     },
     end: () => over.abort(),
   };
+}
+
+/** A blackout begins at most this long after the last answer, because the next renewal would have been answered too. */
+const ANSWER_AGE_MS_MAX = 1_000;
+
+/** The wait after a suspicion: the device's delay, or the rest of a blackout that the lease rides out. */
+function deviceWaitMs(context: LeaderContext, id: string): number {
+  const { view, machines, nowMs, electedMs, clockErrors } = context.situation();
+  const machine = view.state.machines.get(id);
+  if (!machine?.fence) return 0;
+  const { ttlMs } = view.state.lease;
+  const sentUntilMs = machines.get(id)?.lease.sentUntilMs();
+  const answeredMs =
+    sentUntilMs === undefined ? electedMs : sentUntilMs - waitFor(ttlMs, clockErrors(machine));
+  const silentMs = Math.max(0, nowMs - answeredMs - ANSWER_AGE_MS_MAX);
+  return Math.max(machine.fence.delayMs, Math.min(TOLERATED_BLACKOUT_MS, blackoutWithinMs(ttlMs)) - silentMs);
 }
 
 /**

@@ -1,4 +1,4 @@
-import { type LeaseParameters, leaseParameters, ttlMaxMs } from "./bound.ts";
+import { defaultLease, type LeaseParameters, leaseParameters, ttlMaxMs } from "./bound.ts";
 
 // The lease of a new cluster, and the network faults that it rides out.
 
@@ -18,3 +18,11 @@ export function leaseForRoundTrip(roundTripMs: number): LeaseParameters {
 
 /** The lease that `init` writes for round trips of up to 200 ms. A cluster file without a lease gets `defaultLease`. */
 export const standardLease: LeaseParameters = leaseForRoundTrip(TOLERATED_ROUND_TRIP_MS);
+
+/** The blackout that a TTL rides out at the tolerated round trip. */
+export const blackoutWithinMs = (ttlMs: number): number =>
+  Math.max(0, ttlMs - RECOVERY_ROUND_TRIPS * TOLERATED_ROUND_TRIP_MS);
+
+/** How much longer a failover waits for this lease than for the built-in one, in whole seconds. */
+export const addedWaitS = ({ ttlMs, graceMs }: LeaseParameters): number =>
+  Math.max(0, Math.ceil((ttlMs + graceMs - defaultLease.ttlMs - defaultLease.graceMs) / 1000));

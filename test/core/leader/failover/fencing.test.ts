@@ -4,6 +4,7 @@ import type { Command } from "../../../../src/core/cluster/command.ts";
 import { worded } from "../../../../src/core/cluster/events.ts";
 import { createFencing, findSignOfLife } from "../../../../src/core/leader/fencing.ts";
 import type { FenceAction, FenceDevice } from "../../../../src/core/lease/fence-device.ts";
+import { standardLease } from "../../../../src/core/lease/tolerance.ts";
 import type { ReachReport } from "../../../../src/core/machine/probes/ssh-port.ts";
 import { testCluster } from "../../cluster/state.ts";
 import { testContext } from "../test-context.ts";
@@ -81,6 +82,18 @@ test("silent everywhere: the intent is agreed on, then it is switched off, and t
   assert.is(events().at(-1), "powering off machine m1 with fence_test plug=m1");
   await context.clock.advance(150);
   assert.equal(done, ["off", "status", "m1 is off: fence_test plug=m1"]);
+});
+
+test("with the lease of init, the device waits out a blackout of 5 s from the last answer", async () => {
+  const { context, done, begin } = situation();
+  await context.propose({ kind: "set-lease", lease: standardLease });
+  context.controllers.set("m1", { lease: { sentUntilMs: () => 10_000 + standardLease.ttlMs } });
+  await context.clock.advance(13_000);
+  await begin();
+  await context.clock.advance(15_500);
+  assert.equal(done, []);
+  await context.clock.advance(16_500);
+  assert.is(done[0], "off");
 });
 
 test("it is left alone while one member gets a packet, and looked at again", async () => {
