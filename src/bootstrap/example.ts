@@ -38,10 +38,11 @@ name = "harbour"
 # http_port = 7402            # default: none
 
 # ttl_ms: how long an unreachable machine keeps running its exclusive units. grace_ms: how long they then have to stop.
+# init writes 9000 and 1500, which ride out a network failure of 5 s. The defaults fail over sooner, but suit only a quiet LAN.
 # [lease]
 # ttl_ms = 2400
 # grace_ms = 500
-# failover_delay = "30s"      # FailoverDelay= of units that do not set it; default: 30s with Data= (unless DataStandby=sync), otherwise 0
+# failover_delay = "30s"      # FailoverDelay= of units that do not set it; default: up to 30s with Data= (unless DataStandby=sync), otherwise 0
 
 # Members serve DNS names for running units (app-redis.flotilla). systemd-resolved on each machine is configured to use them.
 # [dns]
@@ -92,4 +93,5 @@ port = 2222
 # fence = { agent = "fence_ipmilan", set = { ip = "192.0.2.241", username = "ops" }, secret = { password = "@ipmi.password" } }
 # ... or { command = "/usr/local/sbin/pdu $1 7" }: $1 is off, on or status. Exit with 0 on success, or 2 if the status is off.
 # Both forms accept delay_ms = 5000: how long to wait for a suspect machine to recover before fencing it (default: 0).
+# The device also waits out a network failure that the lease tolerates, up to 5 s.
 `;

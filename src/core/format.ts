@@ -69,6 +69,7 @@ export const introducedIn = {
   "proxy-authority": 13,
   "unfinished-rollbacks": 13,
   "supplied-compose-script": 13,
+  "shortened-delay": 14,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

@@ -23,8 +23,8 @@ DataStandby=yes
 # To lose no synced write, replace the line above with this one, and add the packages that cluster.toml names for it.
 # Redis syncs every write with --appendfsync always.
 # DataStandby=sync
-# Fail over at once. Without this line, the service first waits 30 s for its machine, and keeps running through short network failures.
-FailoverDelay=0
+# Before a failover, the service waits about 40 s for its machine, and keeps running through network failures of almost 30 s.
+# FailoverDelay= changes that.
 `;
 
 const syncOptions = `# It mirrors this directory on a second machine. A failover loses no synced write.

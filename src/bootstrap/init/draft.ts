@@ -122,9 +122,9 @@ const copySettings = [
   "# Data in a pool are copied to a second machine this often, while they change. A failover loses the writes since the last copy.",
   ...setting("pool_interval", "10s"),
   "",
-  "# A service with such copies therefore waits 30 s for an unreachable machine, and is down that much longer after a real failure.",
-  "# With a shorter delay, a brief network failure also loses writes. Other units do not wait, but this key sets the default for all.",
-  '# lease.failover_delay = "30s"',
+  "# A service with such copies therefore waits for an unreachable machine beyond its lease, about 40 s in all, also after a real failure.",
+  "# With a shorter delay, a brief network failure also loses writes. Other units have no delay, but this key sets the default for all.",
+  '# lease.failover_delay = "22s"',
 ];
 
 /** The text of cluster.toml. What all machines have in common is written once. */

@@ -1,13 +1,9 @@
 import { defaultLease, type LeaseParameters } from "../../core/lease/bound.ts";
-import { standardLease, TOLERATED_BLACKOUT_MS } from "../../core/lease/tolerance.ts";
+import { addedWaitS, standardLease, TOLERATED_BLACKOUT_MS } from "../../core/lease/tolerance.ts";
 
 /** The lines of cluster.toml that set a lease. They belong before the first table. */
 export const formatLease = ({ ttlMs, graceMs }: LeaseParameters = standardLease): string =>
   `lease.ttl_ms = ${ttlMs}\nlease.grace_ms = ${graceMs}\n`;
-
-/** How much longer a failover waits than with the short lease. */
-const addedWaitS = ({ ttlMs, graceMs }: LeaseParameters): number =>
-  Math.ceil((ttlMs + graceMs - defaultLease.ttlMs - defaultLease.graceMs) / 1000);
 
 export const leaseSettings = (lease: LeaseParameters): string[] => [
   "",

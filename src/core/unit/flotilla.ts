@@ -238,7 +238,7 @@ export const coreOptions: readonly FlotillaOption[] = [
       "The unit keeps running, with its mounts and addresses, through a network partition or a loss of quorum of up to this " +
       "length, and its failover is delayed by that time plus a margin for clock drift. A fencing device or a reboot of the machine ends the wait early. A group " +
       "uses the longest delay among its units; its exclusive units restart when that changes. Default: failover_delay in " +
-      "cluster.toml; if that is not set, 30s for a service with Data= (less if MaxDataLoss= requires it), and 0 for " +
+      "cluster.toml; if that is not set, up to 30s for a service with Data= (22s with the lease that init writes), and 0 for " +
       "DataStandby=sync and all others.",
     read: (ctx) => ({ failoverDelayS: readOption(ctx, "FailoverDelay", parseFailoverDelay) }),
   },

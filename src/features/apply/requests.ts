@@ -18,6 +18,7 @@ import { orphans } from "../../core/schedule/wanted.ts";
 import { isLiveChange } from "../../core/unit/live-change.ts";
 import { parseUnit, type Unit } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
+import { dataDelayFields } from "../datasets/state/delay.ts";
 import { planRelease } from "../rollouts/requests.ts";
 
 /** A request that a client intends to make: to submit, roll out or destroy units, or to set their desired state. */
@@ -87,7 +88,7 @@ function createCopy({ state, catalog }: View) {
     view,
     destroy,
     submit: async (parsed: readonly Unit[], command?: CommandOf<"submit">): Promise<void> => {
-      const delayed = new Set(command?.units.flatMap(({ name, hasDataDelay }) => (hasDataDelay ? name : [])));
+      const delays = new Map(command?.units.map((unit) => [unit.name, dataDelayFields(unit)]));
       await mapInTurns(parsed, (unit) => {
         const { name, text, hash, attachments: files } = unit;
         const known: Pick<UnitRecord, "desired" | "generation"> = units.get(name) ?? {
@@ -100,7 +101,7 @@ function createCopy({ state, catalog }: View) {
           text,
           hash,
           files,
-          ...(delayed.has(name) && { hasDataDelay: true }),
+          ...delays.get(name),
         });
         view.catalog.set(unit);
         view.update([name]);

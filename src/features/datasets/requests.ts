@@ -15,6 +15,7 @@ import type {
 } from "../../core/leader/requests/hooks.ts";
 import { proposeInTurn, type RequestContext } from "../../core/leader/requests/requests.ts";
 import { notSeparately } from "../../core/leader/requests/submit.ts";
+import { addedWaitS } from "../../core/lease/tolerance.ts";
 import { isRunning } from "../../core/reconcile/plan.ts";
 import type { Catalog } from "../../core/schedule/catalog.ts";
 import { failoverDelayMs } from "../../core/schedule/exclusive.ts";
@@ -68,6 +69,7 @@ import type { StateDirectory } from "./options/state-directories.ts";
 import { type DataStorage, derivedUnitsFor } from "./scripts/derived-units.ts";
 import { withEmbeddedPrograms } from "./scripts/supplied-programs.ts";
 import type { DatasetPaths } from "./state/dataset.ts";
+import { dataDelayFields } from "./state/delay.ts";
 
 /** The image of a synchronous volume on one machine. */
 export interface VolumeCopy {
@@ -470,9 +472,12 @@ export const hooks: RequestHooks = {
   checkReplacement,
   amend: (command, { leader, units }) => {
     const delayed = new Set(units.filter((unit) => getsDataDelay(leader.view, unit)).map(({ name }) => name));
+    const { state } = leader.view;
+    const delayReductionS = supports(state, "shortened-delay") ? addedWaitS(state.lease) : 0;
+    const fields = dataDelayFields({ hasDataDelay: true, delayReductionS });
     return {
       ...command,
-      units: command.units.map((unit) => (delayed.has(unit.name) ? { ...unit, hasDataDelay: true } : unit)),
+      units: command.units.map((unit) => (delayed.has(unit.name) ? { ...unit, ...fields } : unit)),
     };
   },
   warnings: (view, unit, isPlanned) => [

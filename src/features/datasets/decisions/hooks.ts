@@ -7,14 +7,16 @@ import { requiredRestoreUnitOf } from "./spec.ts";
 
 const DATA_DELAY_S = 30;
 /**
- * Of MaxDataLoss=, this much and two intervals are left for the lease and the age of the last snapshot.
+ * Of MaxDataLoss=, this much and two intervals are left for the built-in lease and the age of the last snapshot.
  * It is fixed, because a new delay restarts a service.
  */
 const LOSS_RESERVE_MS = 10_000;
 
 export const hooks: DecisionHooks = {
-  defaultDelayS: ({ flotilla }, { hasDataDelay }) =>
-    flotilla.data && !flotilla.data.volumeBytes && hasDataDelay ? dataDelayS(flotilla) : undefined,
+  defaultDelayS: ({ flotilla }, { hasDataDelay, delayReductionS = 0 }) =>
+    flotilla.data && !flotilla.data.volumeBytes && hasDataDelay
+      ? Math.max(0, dataDelayS(flotilla) - delayReductionS)
+      : undefined,
   checkPlacement: dataRefusals,
   scoreMachines: preferData,
   dataMachine: ({ state }, unit) => state.newestData.get(unit)?.machine,
@@ -28,7 +30,7 @@ export const hooks: DecisionHooks = {
 function dataDelayS({ data, maxDataLossMs }: FlotillaOptions): number {
   if (!data || !maxDataLossMs) return DATA_DELAY_S;
   const spareMs = maxDataLossMs - 2 * data.intervalMs - LOSS_RESERVE_MS;
-  return Math.max(0, Math.min(DATA_DELAY_S, Math.floor(spareMs / 1000)));
+  return Math.min(DATA_DELAY_S, Math.floor(spareMs / 1000));
 }
 
 /** 2 for the machine with the newest data of these units, 1 for their standby. */

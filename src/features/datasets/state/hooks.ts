@@ -10,6 +10,7 @@ import {
   reportLostStandby,
   withdrawConsent,
 } from "./dataset.ts";
+import { dataDelayFields } from "./delay.ts";
 import { datasetWording } from "./events.ts";
 import { replicaCheckCommands } from "./replica-checks.ts";
 
@@ -23,12 +24,15 @@ declare module "../../../core/cluster/state.ts" {
   interface UnitRecord {
     /** Its Data= was declared under format 8 or later, while the cluster had no default for FailoverDelay=. */
     readonly hasDataDelay?: true;
+    /** By how much the lease of that time shortened the delay. It is stored, because another delay restarts the service. */
+    readonly delayReductionS?: number;
   }
 }
 
 declare module "../../../core/cluster/units.ts" {
   interface SubmittedUnit {
     readonly hasDataDelay?: true;
+    readonly delayReductionS?: number;
   }
 }
 
@@ -41,11 +45,13 @@ export const hooks: StateHooks = {
   }),
   commands,
   wording: datasetWording,
-  formatOf: (command) =>
-    command.kind === "submit" && command.units.some((unit) => unit.hasDataDelay) ? 8 : undefined,
+  formatOf: (command) => {
+    if (command.kind !== "submit" || !command.units.some((unit) => unit.hasDataDelay)) return undefined;
+    return command.units.some((unit) => unit.delayReductionS) ? 14 : 8;
+  },
   isOnDemand: isDerived,
   submitting: (ctx, { lossy }) => ({
-    fieldsOf: ({ unit, known }) => ((unit.hasDataDelay ?? known?.hasDataDelay) ? { hasDataDelay: true } : {}),
+    fieldsOf: ({ unit, known }) => dataDelayFields(unit.hasDataDelay ? unit : known),
     finish: () => grantConsent(ctx, lossy),
   }),
   destroyed: ({ state }, unit) => {

@@ -14,6 +14,7 @@ import type { Answer, ClusterState, Definition, Desired, UnitRecord } from "../.
 import { isSameDefinition } from "../../../core/cluster/state.ts";
 import { type SetDesired, type Submit, setDesired, submit } from "../../../core/cluster/units.ts";
 import { supports } from "../../../core/format.ts";
+import { dataDelayFields } from "../../datasets/state/delay.ts";
 import { hasPrimaryHook } from "../../replica-sets/options.ts";
 import { forgetInRestorePoints, recordRestorePoints, recordUnfinishedRollback } from "./restore-points.ts";
 import {
@@ -197,12 +198,11 @@ function revertUnit(
   cause: FailureCause | undefined,
 ): void {
   const { state } = ctx;
-  const { name, desired, hasDataDelay } = record;
+  const { name, desired } = record;
   forgetFailures(ctx, name);
   const generation = ++state.generation;
   const { files, ...former } = contents;
   const undone = { hash: record.hash, reason, ...(cause && { cause }) };
-  const delay = hasDataDelay && { hasDataDelay };
   const withFiles = files === undefined ? {} : { files, filesVersion: generation };
   const revision = formerRevision(ctx, record, contents, reason);
   state.units.set(name, {
@@ -211,7 +211,7 @@ function revertUnit(
     generation,
     ...former,
     ...withFiles,
-    ...delay,
+    ...dataDelayFields(record),
     undone,
     ...revision,
   });

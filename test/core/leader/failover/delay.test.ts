@@ -30,6 +30,26 @@ test("new data get a delay that fits their loss limit, unless the cluster has a 
   assert.is(delayS, 7);
 });
 
+test("a longer lease shortens the delay of new data by as much, and no later lease changes that", async () => {
+  const { start, leader, requests, pass, replica } = await leading("m1", "m2");
+  const delayOf = async (name: string, ...options: string[]) => {
+    await Promise.all([start({ [name]: withData(...options).replace("/db", `/${name}`) }), pass(6_000)]);
+    // A placement keeps its delay, which would hide a change.
+    const unplaced = { ...leader.view, state: { ...replica.state, placements: new Map() } };
+    return failoverDelayMs(unplaced, name) / 1000;
+  };
+  assert.is(await delayOf("old.service"), 30);
+  await requests.setLease({ ttlMs: 9_000, graceMs: 1_500 }, "longer");
+  assert.is(await delayOf("old.service", "DataInterval=5s"), 30);
+  assert.is(await delayOf("new.service"), 22);
+  assert.is(await delayOf("new.service", "DataInterval=5s", "MaxDataLoss=30s"), 2);
+  await requests.setLease({ ttlMs: 45_000 }, "longest");
+  assert.is(await delayOf("new.service"), 22);
+  assert.is(await delayOf("newest.service"), 0);
+  replica.state.format = 13;
+  assert.is(await delayOf("mixed.service"), 30);
+});
+
 test("data that were declared before the upgrade get no delay, even when their unit changes", async () => {
   const { start, leader, replica } = await leading("m1", "m2");
   replica.state.format = 7;
