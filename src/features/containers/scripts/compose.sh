@@ -20,15 +20,28 @@ expect_dns() {
   if [ -x /usr/lib/podman/netavark ] && [ ! -x /usr/lib/podman/aardvark-dns ]; then need_package aardvark-dns; fi
 }
 
+# was_refused ADDRESS NOTE tells whether Podman has refused the address since the note was written. Only its error shows that, because
+# an address can stay allocated to a container that no longer exists.
+was_refused() {
+  journalctl --quiet --output=cat --unit="${RUNTIME_DIRECTORY##*/}.service" --since="@$(stat -c %Y "$2")" |
+    grep -iE 'IPAM|requested (static )?ip' | grep -qwF "$1"
+}
+
 # recall_addresses NETWORK... gives a container the addresses that it had before a restart, as Docker usually does. Podman would take
-# the next ones, and a proxy such as nginx resolves a name only once. An address may have been taken, so it is tried three times.
+# the next ones, and a proxy such as nginx resolves a name only once. An address that is taken is tried three times. Starts that
+# fail for another reason, such as a full disk, do not count.
 recall_addresses() {
   expect_dns
   index=0
   for network; do
     note=${RUNTIME_DIRECTORY%/*}/@$network/${RUNTIME_DIRECTORY##*/} address='' tries=0
     [ ! -s "$note" ] || read -r address tries <"$note"
-    if [ "$tries" -gt 0 ]; then echo "$address $((tries - 1))" >"$note"; else address=''; fi
+    if [ "$tries" -gt 0 ]; then
+      if [ "$tries" = 3 ] || was_refused "$address" "$note"; then tries=$((tries - 1)); fi
+      echo "$address $tries" >"$note"
+    else
+      address=''
+    fi
     echo "SAME_ADDRESS_$index=${address:+,ip=$address}"
     index=$((index + 1))
   done >"$RUNTIME_DIRECTORY/@addresses"
@@ -57,7 +70,10 @@ note_addresses() {
     return 0
   while read -r network address; do
     notes=${RUNTIME_DIRECTORY%/*}/@$network
-    [ -z "$address" ] || [ ! -d "$notes" ] || echo "$address 3" >"$notes/${RUNTIME_DIRECTORY##*/}"
+    if [ -z "$address" ] || [ ! -d "$notes" ]; then continue; fi
+    # Its former holder must not ask for it again.
+    grep -rlswFZ "$address" "$notes" | xargs -0r rm -f
+    echo "$address 3" >"$notes/${RUNTIME_DIRECTORY##*/}"
   done <"$found"
 }
 

@@ -3,6 +3,7 @@ import {
   existsSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   realpathSync,
   rmSync,
@@ -134,7 +135,7 @@ test("the files of the DNS server count only if they have every network of a con
   assert.equal(["2", "3"].map(read), ["0 front 10.89.0.2\nback 10.89.1.2", "1"]);
 });
 
-test("a container asks for its former address, but not for ever", () => {
+test("a container asks for its former address, until that is taken", () => {
   mkdirSync(`${top}/run/@back`);
   const recall = (): string =>
     call("recall_addresses", "front", "back") + readFileSync(`${runtime}/@addresses`, "utf8");
@@ -144,7 +145,17 @@ test("a container asks for its former address, but not for ever", () => {
   assert.is(call("note_addresses", "shop-web"), "0");
   usePodman("exit 125");
   assert.is(call("note_addresses", "shop-web"), "0");
-  assert.equal([recall(), recall(), recall(), recall()], [same, same, same, fresh]);
+  const failWith = (error: string) =>
+    writeFileSync(`${top}/bin/journalctl`, `#!/bin/sh\necho 'Error: ${error}'\n`, { mode: 0o755 });
+  failWith("no space left on device");
+  assert.equal(Array.from({ length: 6 }, recall), Array(6).fill(same));
+  failWith("IPAM error: requested ip address 10.89.0.2 is already allocated to container ID 1e96");
+  assert.equal([recall(), recall(), recall()], [same, same, fresh]);
+
+  write(`${top}/run/@back`, { "shop-db": "10.89.0.2 2\n", "shop-cache": "10.89.0.20 3\n" });
+  usePodman("echo back 10.89.0.2");
+  assert.is(call("note_addresses", "shop-web"), "0");
+  assert.equal(readdirSync(`${top}/run/@back`), ["shop-cache", "shop-web"]);
 });
 
 /** Podman with a container whose check has a timeout of 0.1 s, runs `first` once, and then succeeds. */
