@@ -10,11 +10,22 @@ export interface Bench {
   measure(bed: Bed): Promise<void>;
 }
 
+/** The options of the benchmarks that inject network faults. */
+export interface Scenario {
+  readonly seed: number;
+  readonly release: string | undefined;
+  readonly ttlS: number | undefined;
+  readonly roundTripMs: number | undefined;
+  readonly blackoutS: number | undefined;
+  readonly lossS: number | undefined;
+}
+
 /** What a measurement gets. */
 export interface Bed {
   /** The value of --machines. */
   readonly machines?: number | undefined;
   readonly runs: number;
+  readonly scenario: Scenario;
   readonly report: Report;
   /** Whether to say where the time is spent, too. */
   readonly isInParts: boolean;

@@ -7,7 +7,8 @@ import type { Cluster } from "../rig/cluster.ts";
 import { address } from "./address.ts";
 import { apiReads } from "./api.ts";
 import { artifact } from "./artifact.ts";
-import type { Bench } from "./bench.ts";
+import { availability, blackouts, leaseBlackouts } from "./availability/series.ts";
+import type { Bench, Scenario } from "./bench.ts";
 import { blips } from "./blips.ts";
 import { changes } from "./changes.ts";
 import { compose } from "./compose.ts";
@@ -48,6 +49,7 @@ const benches: Readonly<Record<string, Bench>> = {
   pause,
   compose,
   postgresql,
+  availability,
   scale,
   start,
   help,
@@ -80,6 +82,8 @@ const parts: Readonly<Record<string, Bench>> = {
   "dataset-replication": replication,
   "dataset-sync": syncVolume,
   "postgresql-alone": postgresqlAlone,
+  blackouts,
+  "blackouts-lease": leaseBlackouts,
 };
 
 const USAGE = `usage: just bench [NAME...] [--runs N] [--machines N] [--json] [--parts]
@@ -90,6 +94,13 @@ Runs benchmarks and prints their figures. Most need root.
   --json        print each figure as a line of JSON
   --parts       also print the phases of a measurement
   --record      regenerate the figures of docs/reference/benchmarks.md, or of its commands that contain a WORD
+For availability, blackouts and blackouts-lease:
+  --release COMMIT  measure this commit instead of the working tree
+  --ttl S           replace the lease that init writes
+  --round-trip MS   between two machines
+  --blackout S      length of every blackout
+  --loss S          length of the packet loss
+  --seed N          (default: 1)
 benchmarks: ${Object.keys(benches).join(" ")}`;
 
 const { values: options, positionals } = parseCommandLine(USAGE, {
@@ -97,6 +108,12 @@ const { values: options, positionals } = parseCommandLine(USAGE, {
   options: {
     runs: { type: "string" },
     machines: { type: "string" },
+    release: { type: "string" },
+    ttl: { type: "string" },
+    "round-trip": { type: "string" },
+    blackout: { type: "string" },
+    loss: { type: "string" },
+    seed: { type: "string" },
     json: { type: "boolean", default: false },
     parts: { type: "boolean", default: false },
     record: { type: "boolean", default: false },
@@ -110,17 +127,31 @@ function fail(message: string): never {
   process.exit(2);
 }
 
-function chosen(name: "runs" | "machines"): number | undefined {
+function chosen(name: "runs" | "machines" | "seed"): number | undefined {
   const text = options[name];
   if (text === undefined) return undefined;
   const count = Number(text);
   return Number.isInteger(count) && count > 0 ? count : fail(`--${name} ${text}: a whole number from 1`);
 }
 
+function amount(name: "ttl" | "round-trip" | "blackout" | "loss"): number | undefined {
+  const text = options[name];
+  if (text === undefined) return undefined;
+  return /^\d+(\.\d+)?$/.test(text) ? Number(text) : fail(`--${name} ${text}: expected a number`);
+}
+
 async function measure(names: readonly string[]): Promise<void> {
   let site: Promise<Cluster> | undefined;
   const runs = chosen("runs");
   const machines = chosen("machines");
+  const scenario: Scenario = {
+    seed: chosen("seed") ?? 1,
+    release: options.release,
+    ttlS: amount("ttl"),
+    roundTripMs: amount("round-trip"),
+    blackoutS: amount("blackout"),
+    lossS: amount("loss"),
+  };
   for (const name of names) {
     const bench = benches[name] ?? parts[name];
     if (!bench) fail(`there is no ${name}: ${[...Object.keys(benches), ...Object.keys(parts)].join(" ")}`);
@@ -135,6 +166,7 @@ async function measure(names: readonly string[]): Promise<void> {
     await bench.measure({
       runs: runs ?? bench.runs,
       machines,
+      scenario,
       say,
       isInParts: options.parts,
       report: (...measured) => figures.push(figureOf(...measured)),

@@ -1,4 +1,5 @@
-import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { systemClock } from "../../../src/util/clock.ts";
 import type { Rig } from "./rig.ts";
@@ -9,6 +10,16 @@ export const checkout = fileURLToPath(new URL("../../..", import.meta.url));
 export const currentVersion: string = JSON.parse(
   readFileSync(new URL("../../../package.json", import.meta.url), "utf8"),
 ).version;
+
+/** Builds a commit of this repository in a new directory, with the present dependencies. Returns the directory. */
+export function buildCommit(commit: string, directory: string): string {
+  const input = execFileSync("git", ["archive", commit], { cwd: checkout, maxBuffer: 2 ** 27 });
+  mkdirSync(directory);
+  execFileSync("tar", ["-x", "-C", directory], { input });
+  symlinkSync(`${checkout}node_modules`, `${directory}/node_modules`);
+  execFileSync(process.execPath, ["src/build/bundle.mjs"], { cwd: directory });
+  return directory;
+}
 
 /** Changes a file of the bundled program. */
 export type Edit = (text: string, file: string) => string;
