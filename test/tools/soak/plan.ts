@@ -7,6 +7,7 @@ import { disks } from "./steps/administrator/disks.ts";
 import { servers } from "./steps/administrator/servers.ts";
 import { sessions } from "./steps/administrator/sessions.ts";
 import { settings } from "./steps/administrator/settings.ts";
+import { blackout } from "./steps/blackout.ts";
 import { changes } from "./steps/changes.ts";
 import { containers } from "./steps/containers.ts";
 import { datasets } from "./steps/datasets.ts";
@@ -40,6 +41,7 @@ const operation = [
   ...interruptions,
   ...releases,
   blip,
+  blackout,
   ...replication,
   ...datasets,
   ...containers,

@@ -1,6 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { standardLease, TOLERATED_BLACKOUT_MS } from "../../../src/core/lease/tolerance.ts";
 import { currentCopies, SYNC_LIMIT_MS, type SyncCluster } from "../../e2e/fixtures/sync-cluster.ts";
 import {
+  acknowledgements,
   longestPauseMs,
   untilGrown,
   untilWriting,
@@ -9,7 +11,7 @@ import {
   writerUnit,
 } from "../../e2e/fixtures/sync-writer.ts";
 import type { Choice } from "../chaos/fault.ts";
-import { vanishTogether } from "../rig/machine.ts";
+import { blackOut, vanishTogether } from "../rig/machine.ts";
 import type { Machine } from "../rig/rig.ts";
 import { until } from "../story/telling.ts";
 
@@ -117,11 +119,28 @@ async function loseDuringGrowth(scene: Scene): Promise<void> {
   scene.afterwards(() => untilGrown(home, mib));
 }
 
+/** The writer exits when a write fails, so its survival also shows that every write has succeeded. */
+async function blackOutBriefly(scene: Scene): Promise<void> {
+  const { site, choice } = scene;
+  const { machines } = site.cluster.rig;
+  const whom = choice.among(["primary", "primary", "secondary", "all"] as const);
+  const seconds = (choice.among([0.4, 1, 1]) * TOLERATED_BLACKOUT_MS) / 1000;
+  const starts = (): string =>
+    [acknowledgements(site).at(-1)?.processMs, ...machines.map((machine) => machine.bootId())].join();
+  const before = starts();
+  scene.say(`a blackout of ${seconds} s: ${whom}`);
+  await blackOut(whom === "all" ? machines : [scene[whom]], seconds);
+  await sleep(standardLease.ttlMs);
+  await untilWriting(site);
+  if (starts() !== before) throw new Error("a tolerated blackout has restarted the service or a machine");
+}
+
 /** A fault that leaves a good copy waits for new writes. The walk then brings all machines back. */
 export const faults: Readonly<Record<string, (scene: Scene) => Promise<unknown>>> = {
   "primary-power": (scene) => loseOne(scene, "primary", true),
   "primary-partition": (scene) => loseOne(scene, "primary", false),
   secondary: (scene) => loseOne(scene, "secondary", scene.choice.isTrue(0.5)),
+  blackout: blackOutBriefly,
   both: async (scene) => {
     await vanishTogether([scene.primary, scene.secondary]);
     const first = anyCopy(scene);

@@ -1,4 +1,5 @@
 import { randomInt } from "node:crypto";
+import { standardLease } from "../../../src/core/lease/tolerance.ts";
 import {
   describeSyncCluster,
   openSyncCluster,
@@ -110,7 +111,7 @@ if (
 await requireMachines("sync-faults");
 say(`seed ${seed}`);
 const name = process.env["FLOTILLA_RIG"] ?? "sync-faults";
-const site = await openSyncCluster({ name, members: 3, ttlMs: 8_000, say });
+const site = await openSyncCluster({ name, members: 3, ttlMs: standardLease.ttlMs, say });
 try {
   await site.cluster.expect("start", writerUnit(site));
   let copies = await untilMirrored(site);
