@@ -3,7 +3,8 @@
  * the lease's documentation. Time is discrete and all clocks are exact; the simulator covers clock errors.
  *
  * The model is pessimistic: the unit runs until the last moment that the guards allow, anybody starts it whenever its gate is
- * open, and a message may be delayed for any time. MUTANT in the environment is the number of the rule's mutant; 0 is none.
+ * open, and a message may be delayed for any time. A renewal that arrives during a fence lets the unit run on, which covers a
+ * postponed reboot (rule 25). MUTANT in the environment is the number of the rule's mutant; 0 is none.
  */
 #define TTL 1
 #define STOP 1    /* J + S */
@@ -21,7 +22,7 @@ mtype = {
   former_leader_not_cut, files_survive_boot, fence_keeps_gate, stop_before_ungate, stale_takeover, only_answered_renewals,
   new_leader_does_not_wait, stop_not_counted, delay_not_counted, own_delay_not_counted, default_lowered_at_once, delay_not_sent,
   hold_not_counted, hold_not_agreed, hold_ends_with_maintenance, hold_shortened, stale_acknowledgement, hold_not_sent,
-  failover_in_maintenance, adoption_keeps_hold
+  failover_in_maintenance, adoption_keeps_hold, resumed_after_release, postponed_without_renewal
 };
 hidden byte mutant;
 c_decl { extern char *getenv(const char *); }
@@ -45,6 +46,7 @@ bool holdIsCurrent;           /* it was granted in the present maintenance, and 
 
 /* The leader. Each `since` counts up. */
 bool registered, answered, takeoverProposed, pausedInThisTerm;
+bool retained;                /* rule 24: a silent connection is still open, and may deliver a gate at any time */
 byte sinceSent = LONG, sinceElection, sinceSuspicion, sinceHold;
 
 /* What users were promised: the unit is not fenced before this has run out. */
@@ -114,14 +116,14 @@ active proctype world() {
     }
 
   /* The machine. */
-  :: d_step { gate && life > 0 && !running -> running = true }
+  :: d_step { (gate || retained) && life > 0 && !running -> running = true }
   :: d_step { sent.inFlight -> answered = sent.ofThisBoot && sent.delay == defaultDelay && sent.hold == 0 && !pausedInThisTerm;
       deliver(sent); fenceIfDue();
       if :: broken(only_answered_renewals) -> sinceSent = (life > 0 -> 0 : sinceSent) :: else fi }
   :: d_step { sent.inFlight && broken(only_answered_renewals) -> deliver(sent); registered = false } /* the answer is lost */
   :: d_step { former.inFlight -> deliver(former); fenceIfDue() }
   :: d_step { /* rule 10: a reboot; a new boot is a proof */
-      running = false; promised = 0; registered = false; answered = false; holdIsCurrent = false; holdLeft = 0;
+      running = false; promised = 0; registered = false; retained = false; answered = false; holdIsCurrent = false; holdLeft = 0;
       sent.ofThisBoot = false; former.ofThisBoot = false;
       if :: broken(files_survive_boot) :: else -> life = 0; gate = false fi;
       placed = false; takeoverProposed = false
@@ -129,7 +131,8 @@ active proctype world() {
 
   /* The leader. */
   :: d_step { !registered -> /* rule 8: a registration ends all earlier connections */
-      registered = true; answered = false;
+      registered = true; answered = false; retained = false;
+      if :: broken(postponed_without_renewal) && life > 0 -> life = max(life, TTL + STOP) :: else fi;
       if :: broken(former_leader_not_cut) :: else -> drop(former) fi;
       drop(sent)
     }
@@ -146,14 +149,16 @@ active proctype world() {
     }
   :: d_step { registered && !suspect && !placed -> placed = true }
   :: d_step { registered && placed && !suspect && life > 0 && !gate -> gate = true }
-  :: d_step { registered && placed && !takeoverProposed -> /* rule 11: an orderly stop is a proof, whatever the delay */
+  :: d_step { registered && !retained && placed && !takeoverProposed -> /* rule 11: an orderly stop is a proof, whatever the delay */
       gate = gate && broken(stop_before_ungate); running = false; placed = false }
   :: d_step { !suspect -> suspect = true; registered = false; answered = false } /* rule 5 */
+  :: d_step { !suspect && registered && placed -> suspect = true; retained = true; answered = false } /* rule 24 */
   :: d_step { suspect && placed && boundHasPassed && !takeoverProposed -> takeoverProposed = true }
   :: d_step { takeoverProposed -> takeoverProposed = false;
       if
       :: maintenance && !broken(failover_in_maintenance) /* rule 22 */
-      :: else -> assert(!maintenance); placed = false
+      :: else -> assert(!maintenance); placed = false;
+        registered = registered && (!retained || broken(resumed_after_release))
       fi
     }
   :: d_step { /* an election; the former leader's renewal may still arrive, and its proposals are void (rule 16) */
