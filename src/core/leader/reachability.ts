@@ -50,7 +50,8 @@ export function createReachabilityCheck(options: ReachabilityOptions): Reachabil
     isAway(id) && clock.now() - (checkedAtMs.get(id) ?? Number.NEGATIVE_INFINITY) >= CHECK_AGAIN_MS;
   const check = async (): Promise<void> => {
     const away = [...view.state.machines.keys()].filter(isAway);
-    for (const id of away) checkedAtMs.set(id, clock.now());
+    const beganMs = clock.now();
+    for (const id of away) checkedAtMs.set(id, beganMs);
     const others = consensus.members().filter(({ id }) => id !== self);
     const reports = new Map<string, ReachReport>();
     const asking = others.map(async ({ id }) => {
@@ -68,7 +69,7 @@ export function createReachabilityCheck(options: ReachabilityOptions): Reachabil
       .filter(({ id, isVoter }) => isVoter && consensus.health(id)?.status === "up")
       .map(({ id }) => id)
       .filter((member) => lost.some((id) => isServed(reports.get(member), id)));
-    if (candidates.length > 0 && mayHandOver()) await compare(candidates, lost);
+    if (candidates.length > 0 && mayHandOver()) await compare(candidates, lost, clock.now() - beganMs);
     await Promise.all(asking);
     await record(away, reports);
   };
@@ -90,11 +91,20 @@ export function createReachabilityCheck(options: ReachabilityOptions): Reachabil
     const isDraining = [...view.state.machines.values()].some(({ status }) => status === "draining");
     return agoMs >= HAND_OVER_AGAIN_MS && !isDraining;
   };
-  /** Asks the candidates again, about all machines: a new leader that gains one machine must not lose two. */
-  const compare = async (candidates: readonly string[], lost: readonly string[]): Promise<void> => {
+  /**
+   * Asks the candidates again, about all machines: a new leader that gains one machine must not lose two. This leader probes again
+   * too, for as long as the others took, because a blackout may have ended between its first probe and theirs.
+   */
+  const compare = async (
+    candidates: readonly string[],
+    lost: readonly string[],
+    tookMs: number,
+  ): Promise<void> => {
     const machines = [...view.state.machines.keys()];
-    const reports = await reach(machines, candidates);
-    const missed = new Set(lost.filter(isAway));
+    const limitMs = reachLimitMs(view.state.lease);
+    const ownLimitMs = Math.round(Math.min(Math.max(tookMs, limitMs * OWN_LIMIT), limitMs));
+    const [reports, mine] = await Promise.all([reach(machines, candidates), reach(lost, [self], ownLimitMs)]);
+    const missed = new Set(lost.filter((id) => isAway(id) && !isHeard(mine.get(self), id)));
     const reached = new Map([[self, new Set(machines.filter((id) => !missed.has(id)))]]);
     for (const [member, report] of reports)
       reached.set(member, new Set(machines.filter((id) => isServed(report, id))));

@@ -12,7 +12,7 @@ import { testContext } from "../test-context.ts";
 /** Member a leads machines m1, m2 and m3, and has lost those that `views.a` does not hear. */
 function situation(
   views: Record<string, Partial<Record<string, ReachResult>>>,
-  more: { behind?: string[]; dumb?: string[] } = {},
+  more: { behind?: string[]; dumb?: string[]; isBlackout?: boolean } = {},
 ) {
   const cluster = testCluster("m1", "m2", "m3");
   const asked: string[] = [];
@@ -24,6 +24,8 @@ function situation(
   const context = testContext(cluster, {
     reach: async (machines, members = Object.keys(views)) => {
       asked.push(`${members}: ${machines}`);
+      if (more.isBlackout && asked.filter((one) => one.startsWith("a:")).length > 1)
+        return new Map([["a", { m2: "packet" }]]);
       const answering = members.filter((member) => !more.dumb?.includes(member));
       if (answering.length < members.length) await sleep(context.clock, 550);
       return new Map(answering.map((member) => [member, report(member)]));
@@ -60,7 +62,7 @@ test("leadership goes to a member that reaches what this one has lost", async ()
     c: { m1: "silence" },
   });
   await lose("m2");
-  assert.equal(asked, ["b: m2", "c: m2", "a: m2", "b,c: m1,m2,m3"]);
+  assert.equal(asked, ["b: m2", "c: m2", "a: m2", "b,c: m1,m2,m3", "a: m2"]);
   assert.equal(reachability.reachedBy("m2"), ["b", "c"]);
   assert.equal(transfers, ["b"]);
   assert.equal(events().slice(-2), ["hand-over", "reached"]);
@@ -86,6 +88,12 @@ test("not to one that would lose as many, or lags behind, or has no banner to sh
 
 test("nor when the machine answers this one as well, if only to refuse: its link is not broken", async () => {
   const { lose, transfers } = situation({ a: { m2: "packet" }, b: {} });
+  await lose("m2");
+  assert.equal(transfers, []);
+});
+
+test("nor when a blackout ends between this leader's probe and those of the others", async () => {
+  const { lose, transfers } = situation({ a: { m2: "silence" }, b: {} }, { isBlackout: true });
   await lose("m2");
   assert.equal(transfers, []);
 });
@@ -116,7 +124,7 @@ test("a link that flaps does not make leadership flap, and a lost machine is not
     await context.clock.advance(context.clock.now() + 100);
   }
   assert.is(transfers.length, 1);
-  assert.ok(asked.length <= 7, `asked ${asked.length} times in 10 s`);
+  assert.ok(asked.length <= 8, `asked ${asked.length} times in 10 s`);
   await context.clock.advance(context.clock.now() + 10_000);
   reachability.away("m2");
   await context.clock.advance(context.clock.now() + 100);
