@@ -11,8 +11,10 @@ import { isRevoked } from "../core/cluster/credentials.ts";
 import type { Leader } from "../core/leader/leader.ts";
 import { runFenceProgram } from "../core/machine/fence-program.ts";
 import { connectMachine } from "../core/machine/link.ts";
+import { waitForPort } from "../core/machine/probes/ssh-port.ts";
 import { createBudget } from "../core/machine/ssh/budget.ts";
 import { keepLogins } from "../core/machine/ssh/logins.ts";
+import { connectLimitMs } from "../core/machine/ssh/ssh.ts";
 import type { Consensus } from "../core/raft/consensus.ts";
 import { createArtifactStores } from "../features/artifacts/controller/connections.ts";
 import { createNames, keepDns, nameServiceOf } from "../features/dns/controller.ts";
@@ -83,7 +85,8 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
       random: Math.random,
       log,
       clockRatePpm: config.clock_ppm,
-      connect: (machine, as) => {
+      connect: async (machine, as) => {
+        if (as.isSilent) await waitForPort(machine, Math.max(connectLimitMs, as.patienceMs), as.signal);
         const login = logins.take(machine);
         const common = { target: machine, givenUp: machine.adoptedFrom, identity, clock: systemClock, log };
         const connect = () => connectMachine({ ...common, login, ...as });

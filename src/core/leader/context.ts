@@ -6,6 +6,7 @@ import type { ClusterState, MachineRecord } from "../cluster/state.ts";
 import type { ClockErrors } from "../lease/bound.ts";
 import type { MachineLink, Registration } from "../machine/link.ts";
 import type { ReachReport } from "../machine/probes/ssh-port.ts";
+import { hostOf } from "../raft/address.ts";
 import type { ClusterMember, Consensus } from "../raft/consensus.ts";
 import { leadershipLost } from "../raft/proposals.ts";
 import type { View } from "../schedule/view.ts";
@@ -38,10 +39,12 @@ export interface LeaderContext extends LeaderServices {
   readonly setupQueue: SetupQueue;
   /** Resolves when a quorum has confirmed this leader, in a round that began after the call. */
   confirm(): Promise<void>;
+  /** `isSilent`: the path may be cut. By default that is assumed if the machine is suspect, or if a member on it is silent. */
   connect(
     machine: MachineRecord,
     signal: AbortSignal,
     onRegistered: (registration: Registration) => Promise<void>,
+    isSilent?: boolean,
   ): Promise<MachineLink>;
   /**
    * Asks `members` (by default all, including this one) to probe these machines. Returns the reports of those that answer, by
@@ -80,7 +83,9 @@ export interface LeaderOptions extends LeaderServices {
     as: {
       readonly cluster: string;
       readonly epoch: number;
-      readonly seq: number;
+      readonly nextSeq: () => number;
+      /** Nothing is sent before the machine's SSH port answers. */
+      readonly isSilent: boolean;
       readonly signal: AbortSignal;
       readonly onRegistered: (registration: Registration) => Promise<void>;
       readonly patienceMs: number;
@@ -119,6 +124,12 @@ export function createContext(
     machinePpm: clockRatePpm,
     memberPpm: options.clockRatePpm,
   });
+  const seemsSilent = ({ status, address }: MachineRecord): boolean =>
+    status === "suspect" ||
+    (status === "up" &&
+      consensus
+        .members()
+        .some((member) => hostOf(member) === address && consensus.health(member.id)?.status === "down"));
   return {
     ...options,
     meter: options.meter ?? silentMeter,
@@ -141,11 +152,12 @@ export function createContext(
     },
     firstRound: createFirstRound(clock, heldMachines(state), state.lease.ttlMs * FIRST_ROUND_PER_TTL),
     setupQueue: createSetupQueue(clock, state.machines.size),
-    connect: (machine, signal, onRegistered) =>
+    connect: (machine, signal, onRegistered, isSilent = seemsSilent(machine)) =>
       options.connect(machine, {
         cluster: state.cluster,
         epoch,
-        seq: ++seq,
+        nextSeq: () => ++seq,
+        isSilent,
         signal,
         onRegistered,
         // Slow machines are given long leases.

@@ -92,6 +92,10 @@ export const electionSlowdown = ({ ttlMs }: LeaseParameters): number =>
 
 export const defaultLease: LeaseParameters = leaseParameters();
 
+/** A lease is up to two intervals old when an interruption begins, so a long one is renewed as often as the default one. */
+export const renewalIntervalMs = ({ ttlMs, renewalsPerTtl }: LeaseParameters): number =>
+  Math.min(ttlMs, defaultLease.ttlMs) / renewalsPerTtl;
+
 /**
  * The deadline to send, on the machine's clock: `termMs` after the machine gave that reading. Leadership must be confirmed
  * in a round that began after the reading arrived (rule 2). The time since the reading is not added, so that a renewal to

@@ -225,8 +225,8 @@ sweep() {                                  # a container has mounts of its own, 
 
 last_resort() {                            # a process of its own: in time, however long a step of the fence takes
   local fence
-  while clock; ((now < end)); do
-    ((end - now < 10)) && printf -v fence '0.%02d' $((end - now)) || fence=0.1
+  while clock; ((now < end)) || postponed; do
+    ((now < end && end - now < 10)) && printf -v fence '0.%02d' $((end - now)) || fence=0.1
     read -r -t $fence -u $quiet
     read -r fence <$D/fence.$me && [ "$fence" != $end ] && return
     [ -e $D/fence.$me ] && [ ! -s $D/fence.$me ] && return
@@ -251,6 +251,7 @@ begin() {
   ((end > 0 && end <= now)) && set_up && { overdue & }
   ((end > now)) || end=$((over + REBOOT))  # we come too late, as after a standstill of the machine
   echo $end >$D/fence.$me
+  postponable_until=$((end + POSTPONE))
   set -- $D/placed/*                       # a machine on which nothing exclusive may run is not rebooted for being slow
   { { [ -e "$1" ] || exclusive_left; } && last_resort; } &
   echo "lease over ($dl), fencing"
@@ -286,7 +287,7 @@ fence() {                                  # one step; the fence is under way wh
   if mounts_left; then                     # one guard by hand at once, the other where that was not enough: two are in each other's way
     [ $me = a ] || ((now >= over + UNMOUNT)) && ! kill -0 $release && { echo 1 >$D/unmounting.$me; release_mounts & release=$!; }
   elif ! set_up; then echo 1 >$SLICE/cgroup.kill; fi # PID 1's umounts, which have nothing left to do
-  ((now >= end)) && exclusive_left && { reboot -ffn & } # what PID 1 went on with after the last resort had found nothing
+  ((now >= end)) && ! postponed && exclusive_left && { reboot -ffn & } # what PID 1 went on with after the last resort had found nothing
 }
 
 comes_back() {                             # whether PID 1 starts this guard again, and has half a second for that: it is not being stopped
@@ -306,6 +307,7 @@ load
 : >$D/copies.$me >$D/unmounting.$me >$D/ungating.$me >$D/escaped.$me # this work ended with the guard that had begun it
 rm -f $D/stopping.$me $D/stopping.$me.*
 if [ "$2" = post ]; then                   # by PID 1 when a guard has ended
+  POSTPONE=0
   if [ "$SERVICE_RESULT" = success ]; then # it was told to end
     comes_back && exit 0
     ((dl > now)) && dl=$now

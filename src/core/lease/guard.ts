@@ -7,6 +7,9 @@ import { leaseTarget } from "./paths.ts";
 /** The time for stop commands on a machine that resumes after its fence should have ended. A reboot adds up to 300 ms. */
 export const overdueMs = 250;
 
+/** The longest postponement of a reboot (lease.md, rule 25). A machine that needs more is stuck. */
+export const postponementMsMax = 30_000;
+
 const centiseconds = (ms: number) => Math.round(ms / 10);
 
 /**
@@ -18,8 +21,9 @@ export function guardScript(lease: LeaseParameters): string {
   return `#!/bin/bash
 # Lease guard: "guard.sh a" and "guard.sh b". Before the deadline the lease target is up; after it nothing exclusive is left.
 GRACE=${centiseconds(lease.graceMs)} UNMOUNT=${centiseconds(lease.unmountAfterMs)} REBOOT=${centiseconds(lease.rebootAfterMs)} TICK=${centiseconds(guardTickMs)}
-T=${leaseTarget} OVERDUE=${overdueMs / 1000}
+T=${leaseTarget} OVERDUE=${overdueMs / 1000} POSTPONE=${centiseconds(postponementMsMax)}
 ${commonScript}
 ${escapeFunctions()}
+${shellScript("core/lease/postponement.sh")}
 ${shellScript("core/lease/guard.sh")}`;
 }

@@ -59,6 +59,7 @@ if [ -e $D/epoch ]; then
 fi
 if [ "$given_up" ]; then                   # that cluster must not have the machine back when a boot has emptied /run
   { mkdir -p $G && echo "$cluster" >$G/$given_up && sync -d $G/$given_up $G && rm -f $G/$cluster; } 2>/dev/null || die keep
+  : >$D/adopted || die write
 elif [ -e $G/$cluster ]; then read -r c <$G/$cluster; die cluster "$c"; fi
 if [ -e $D/epoch ]; then                   # without a fork: one write, padded to cover the earlier line
   printf '%-*s\n' $((${#c} + ${#e} + ${#s} + 2)) "$cluster $epoch $seq" 1<>$D/epoch
@@ -98,6 +99,7 @@ for class in "${classes[@]}"; do
   if [ "$given_up" ] && read -r at more <$C/deadline && [[ "$at $more" =~ ^[1-9][0-9]*\ [1-9][0-9]*$ ]] && ((at + more > now + PAUSE)); then
     echo $((now + PAUSE)) >$C/deadline || die write
   fi 2>/dev/null
+  [[ ! -s $C/valid && (-s $C/fence.a || -s $C/fence.b) ]] && echo "fencing 1"
   [ -s $C/held ] && held=1 || held=0
   for f in /sys/fs/cgroup/unified/$S/*/cgroup.events /sys/fs/cgroup/$S/*/cgroup.events; do
     [[ $f == */flotilla-command-* ]] && continue # it uses the gate of its service, and stops before it

@@ -1,4 +1,3 @@
-import type { Clock } from "../../util/clock.ts";
 import { limitConcurrency } from "../../util/concurrency.ts";
 import { FlotillaError } from "../../util/error.ts";
 import type { Log } from "../../util/log.ts";
@@ -8,7 +7,9 @@ import { type Files, guardedFiles, sudoFiles } from "./files/files.ts";
 import { sftpFiles } from "./files/sftp.ts";
 import { type PreparedConnection, prepareSession } from "./prepared-session.ts";
 import { findMountUsers } from "./probes/probe.ts";
-import { openSession, type Registration, type Session } from "./session.ts";
+import { waitForPort } from "./probes/ssh-port.ts";
+import { type RegistrationOptions, register, registerOverStandby } from "./registration.ts";
+import type { Registration, Session } from "./session.ts";
 import { openBusChannel, openSftp } from "./ssh/channel.ts";
 import { dropKeys } from "./ssh/keys.ts";
 import type { Identity, Target } from "./ssh/ssh.ts";
@@ -37,45 +38,57 @@ export interface MachineLink extends Session, Systemd, Shutdown, MachineOperatio
   readonly closed: Promise<FlotillaError>;
 }
 
-interface MachineOptions {
+interface MachineOptions extends RegistrationOptions {
   readonly target: Target;
   readonly identity: Identity;
-  readonly cluster: string;
-  /** The Raft term in which we lead, and the number of this connection within it. */
-  readonly epoch: number;
-  readonly seq: number;
-  /** Another cluster that the machine may have obeyed until now. */
-  readonly givenUp?: string | null;
-  readonly clock: Clock;
   readonly log: Log;
   readonly signal?: AbortSignal;
   /** An existing login; undefined: it logs in first. */
   readonly login?: PreparedConnection | undefined;
   /** Called as soon as the machine has accepted the registration, before the other channels open. */
   readonly onRegistered?: (registration: Registration) => Promise<void>;
-  /** The minimum time limit for each answer, in milliseconds. */
-  readonly patienceMs?: number;
 }
 
 /** A leader must soon notice a machine that has stopped responding. In milliseconds. */
 const SILENCE_MS = 2_000;
+/** A silence is noticed up to a fifth early, and the connection should last as long as the lease. */
+const SILENCE_PER_PATIENCE = 1.25;
 
 /** Connects and registers. Rejects with "host-key-changed", "machine-...", "session-...", "timeout", "aborted". */
 export async function connectMachine(options: MachineOptions): Promise<MachineLink> {
-  const { target, clock, log, signal, patienceMs = 0 } = options;
+  const { target, clock, log, signal, login, patienceMs = 0 } = options;
   const startedAtMs = clock.now();
-  const login = options.login && !options.login.life.reason ? { ...options.login, patienceMs } : undefined;
   const limitMs = Math.max(connectLimitMs, patienceMs);
-  const connection = login ?? (await connectSsh({ ...options, limitMs }, pinnedHostKey(target)));
-  const { at, life } = connection;
-  connection.limitSilence(Math.max(SILENCE_MS, patienceMs));
-  const abort = () => life.end(new FlotillaError("aborted", "the connection attempt was aborted", { at }));
+  const attempt = new AbortController();
+  const abort = (): void => attempt.abort();
+  const use = <T extends Connection>(connection: T, until: AbortSignal): T => {
+    const { at, life } = connection;
+    const end = (): void =>
+      life.end(new FlotillaError("aborted", "the connection attempt was aborted", { at }));
+    connection.limitSilence(Math.max(SILENCE_MS, patienceMs * SILENCE_PER_PATIENCE));
+    if (until.aborted) end();
+    until.addEventListener("abort", end);
+    return connection;
+  };
+  const logIn = async (until: AbortSignal): Promise<PreparedConnection> => {
+    if (login && !login.life.reason) await waitForPort(target, limitMs, until);
+    const connection = await connectSsh({ ...options, limitMs, signal: until }, pinnedHostKey(target));
+    return prepareSession(use(connection, until));
+  };
   signal?.addEventListener("abort", abort);
+  if (signal?.aborted) abort();
   try {
-    const prepared = login ?? (await prepareSession(connection));
-    const isNoisy = prepared.channel.login.isNoisy();
-    // Registers first: that ends all older connections before this one sends anything else.
-    const session = await register(prepared, options);
+    const { connection, session } =
+      login && !login.life.reason
+        ? await registerOverStandby(
+            use({ ...login, patienceMs }, attempt.signal),
+            logIn,
+            options,
+            attempt.signal,
+          )
+        : await register(await logIn(attempt.signal), options);
+    const { at, life } = connection;
+    const isNoisy = connection.channel.login.isNoisy();
     await life.during(options.onRegistered?.(session) ?? Promise.resolve());
     const bus = openBusChannel(connection);
     const [files, systemd, shutdown] = await Promise.all([
@@ -101,23 +114,11 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
       closed: life.ended,
     };
   } catch (error) {
-    life.end(new FlotillaError("closed", "the connection attempt failed", { at, cause: error }));
-    // An existing login may be dead, if the machine lost power without closing it.
-    if (login && isLost(life.reason)) return connectMachine({ ...options, login: undefined });
+    abort();
     throw error;
   } finally {
     signal?.removeEventListener("abort", abort);
   }
-}
-
-const isLost = (reason: FlotillaError | undefined): boolean => reason?.code.startsWith("machine-") === true;
-
-function register(
-  prepared: PreparedConnection,
-  { cluster, epoch, seq, givenUp }: MachineOptions,
-): Promise<Session> {
-  prepared.channel.write(`${cluster} ${epoch} ${seq} ${givenUp ?? ""}\n`);
-  return openSession(prepared.channel, prepared);
 }
 
 /** SFTP has only its user's rights, so other users than root write through sudo. Without SFTP, commands write as well. */

@@ -60,6 +60,7 @@ clock() { now=1000; }
 load() { dl=${deadline}; }
 exclusive_left() { true; }
 reboot() { echo reboots; }
+${functionOf("postponed")}
 ${functionOf("last_resort")}
 last_resort`;
     return execFileSync("bash", ["-c", script], { encoding: "utf8", input: "" }).includes("reboots");
@@ -67,6 +68,31 @@ last_resort`;
   assert.not.ok(resorts(1_200, "1"));
   assert.ok(resorts(1_200, ""));
   assert.ok(resorts(900, "1"));
+});
+
+/** When the last resort reboots a machine on which something is left, if the fence would end at 1000. */
+function rebootTime(deadline: string, setUp = ""): number {
+  const script = `R=$(mktemp -d); trap 'rm -r $R' EXIT; D=$R/delay-5s; mkdir $D; echo 1000 >$D/fence.a; : >$D/escaped.a
+me=a now=950 end=1000 postponable_until=4000 quiet=0; ${setUp}
+clock() { ((now += 10)); }
+load() { dl=$((${deadline})); }
+exclusive_left() { true; }
+reboot() { echo $now; }
+${["escaped", "postponed", "last_resort"].map(functionOf).join("\n")}
+last_resort`;
+  return Number(execFileSync("bash", ["-c", script], { encoding: "utf8", input: "" }));
+}
+
+test("a renewal postpones the reboot until the current deadline, but not for ever", () => {
+  assert.is(rebootTime("880"), 1000);
+  assert.is(rebootTime("1500"), 1500);
+  assert.is(rebootTime("now < 1200 ? 3000 : 1300"), 1300);
+  assert.is(rebootTime("now + 240"), 4000);
+});
+
+test("the reboot is not postponed for what a leader cannot see, or after an adoption", () => {
+  for (const file of ["$D/unmounting.a", "$D/copies.a", "$D/escaped.a", "$R/adopted"])
+    assert.is(rebootTime("1500", `echo $$ >${file}`), 1000, file);
 });
 
 test("a machine that resumes after the end of its fence reboots early if an address stays", () => {

@@ -83,6 +83,7 @@ test("the inventory is read, however it arrives", async () => {
     outside: ["b.service"],
     running: ["b.service"],
     isHeld: true,
+    isFencing: false,
     fences: 2,
     classes: new Map(),
     capacity: { memoryBytes: 4096 * 1024, cpus: 2 },

@@ -38,7 +38,7 @@ const connect = (changes: Partial<MachineOptions> = {}) =>
       identity,
       cluster: "test",
       epoch: 1,
-      seq: ++seq,
+      nextSeq: () => ++seq,
       clock: systemClock,
       log: silentLog,
       // A busy host can stall the machine for longer than the default lease allows.

@@ -63,7 +63,7 @@ async function measureLeaderChange(rig: Rig, { runs, report }: Bed): Promise<voi
         login,
         cluster: "bench",
         epoch: 0,
-        seq: ++seq,
+        nextSeq: () => ++seq,
         onRegistered,
       });
       await link.isLeaving();
@@ -79,7 +79,13 @@ async function measureOn(rig: Rig, { runs, report }: Bed): Promise<void> {
   let seq = 0;
   const connect = (user: string) =>
     connectMachine({
-      ...{ target: { address, port: 22, user, hostKey }, identity, cluster: "bench", epoch: 1, seq: ++seq },
+      ...{
+        target: { address, port: 22, user, hostKey },
+        identity,
+        cluster: "bench",
+        epoch: 1,
+        nextSeq: () => ++seq,
+      },
       ...{ clock: systemClock, log: silentLog },
     });
   /** `between` is not counted. */

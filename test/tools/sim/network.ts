@@ -18,6 +18,8 @@ export interface NetworkFaults {
   /** Chance that a message takes up to `lateMs` instead of a few milliseconds. */
   lateness: number;
   lateMs: number;
+  /** The round trip between any two hosts, including machines. */
+  roundTripMs: number;
 }
 
 /** A network that loses, repeats, delays and reorders, and can be cut between any two members in either direction. */
@@ -39,10 +41,14 @@ export function createSimulatedNetwork(
   random: () => number,
   cuts: Cuts = createCuts(clock),
 ): SimulatedNetwork {
-  const faults: NetworkFaults = { loss: 0, duplication: 0, lateness: 0, lateMs: 500 };
+  const faults: NetworkFaults = { loss: 0, duplication: 0, lateness: 0, lateMs: 500, roundTripMs: 0 };
   const stations = new Map<string, Station>();
   let count = 0;
 
+  const travelMs = () => {
+    const isLate = random() < faults.lateness;
+    return faults.roundTripMs / 2 + 0.2 + random() * (isLate ? faults.lateMs : 5);
+  };
   const deliver = (text: string, sender: Station) => {
     const message = decodeMessage(text);
     const receiver = stations.get(message.to);
@@ -66,15 +72,14 @@ export function createSimulatedNetwork(
     if (copies === 0 && message.type === MessageType.MsgSnap)
       clock.after(5, () => sender.life.happen(() => sender.handler.snapshotSent(message.to, random() < 0.5)));
     for (let copy = 0; copy < copies; copy++) {
-      const isLate = random() < faults.lateness;
-      clock.after(0.2 + random() * (isLate ? faults.lateMs : 5), () => deliver(text, sender));
+      clock.after(travelMs(), () => deliver(text, sender));
     }
   };
   return {
     faults,
     carry: (from, to, arrive) => {
       if (random() < faults.loss) return;
-      clock.after(0.2 + random() * (random() < faults.lateness ? faults.lateMs : 5), () => {
+      clock.after(travelMs(), () => {
         if (!cuts.has(from, to)) stations.get(to)?.life.happen(arrive);
       });
     },

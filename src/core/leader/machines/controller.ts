@@ -1,4 +1,3 @@
-import { type Clock, sleep } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import type { Decision } from "../../cluster/command.ts";
 import { isObeying, isShuttingDown } from "../../cluster/machines.ts";
@@ -9,29 +8,30 @@ import { supports } from "../../format.ts";
 import { machineFiles, needrestartFile } from "../../lease/machine-files.ts";
 import { type DelayClass, delayClassIn, isLeaseTarget, namesOf } from "../../lease/paths.ts";
 import type { Inventory, MachineLink, Registration, UnitState } from "../../machine/link.ts";
-import { noFailures, oneMore, reconnectDelayMs } from "../../machine/ssh/budget.ts";
 import { shutdownFiles } from "../../machine/systemd/shutdown.ts";
 import { areAsPushed } from "../../reconcile/execute.ts";
 import type { ConnectedMachine } from "../../reconcile/hooks.ts";
 import { type ObservedUnits, observeUnits } from "../../reconcile/observed-units.ts";
 import { isGuarded, isRunning } from "../../reconcile/plan.ts";
 import { wantedOn } from "../../reconcile/wanted.ts";
-import { failoverDelayMs } from "../../schedule/exclusive.ts";
 import { recordOn, type View } from "../../schedule/view.ts";
 import { templatesOn, unitsWithNextMachine } from "../../schedule/wanted.ts";
 import type { LeaderContext } from "../context.ts";
 import { heldOn } from "../decisions/machine-loss.ts";
 import type { ObservedMachine } from "../decisions/situation.ts";
 import { proposeUntilTaken, resultOf } from "../propose.ts";
-import { createMachineLease, Lapse, lapsedClasses, type MachineLease, startGuards } from "./lease.ts";
+import { createContact, withdrawEarly } from "./contact.ts";
+import { Lapse, type MachineLease, startGuards } from "./lease.ts";
+import { keepConnecting, type Serve } from "./reconnection.ts";
+import { type RetirableLink, retirable } from "./retirable-link.ts";
 import { createUnitQueue, type UnitQueue } from "./unit-queue.ts";
 import { createUnitWork, type UnitWork } from "./unit-work.ts";
 
 // The leader runs one controller for each machine. Its state is `phase`:
 //
 //   connecting  The machine has not been ready under this leader yet.
-//   ready       Its lease is renewed and its units are reconciled. It becomes `away` when the connection ends.
-//   away        A connection has ended or failed. The controller reconnects with a growing delay.
+//   ready       Its lease is renewed and its units are reconciled. It becomes `away` when the connection ends or is silent.
+//   away        The controller reconnects with a growing delay. The former connection may still renew the lease.
 //
 // A new connection leads to `ready` in these steps: register (`context.connect`), confirm the leadership and read the units
 // (`setUpMachine`), then withdraw any suspicion, stop misplaced units and start the guards (`prepareMachine`).
@@ -51,7 +51,7 @@ export interface MachineController extends ObservedMachine {
   hurry(unit: string): void;
   unitProblem(unit: string): string | undefined;
   waitsFor(unit: string): string | undefined;
-  /** Reconnects, to repeat the work that is done only when a connection is set up. */
+  /** Reconnects, to repeat the work that is done only when a connection is set up. The lease is not interrupted. */
   renew(reason: string): void;
   /** Reconnects if the machine is suspect, which withdraws the suspicion. */
   checkSuspicion(): void;
@@ -107,12 +107,6 @@ interface MachineEvents {
   onAway(machine: string): void;
 }
 
-/**
- * How long a closed D-Bus connection is tolerated, in milliseconds. systemd closes these connections when it re-executes itself,
- * as after an upgrade. No takeover happens that early.
- */
-const INTERRUPTION_MS_MAX = 2_000;
-
 export function createMachineController(
   machineId: string,
   context: LeaderContext,
@@ -120,53 +114,43 @@ export function createMachineController(
 ): MachineController {
   const { clock, view, log } = context;
   const over = new AbortController();
-  const lease = createMachineLease(machineId, context);
   const seen = initialObservation(clock.now());
+  const limitMs = (): number => setupLimitMs(view.state);
+  const onAway = () => over.signal.aborted || events.onAway(machineId);
+  const contact = createContact({ context, machineId, seen, limitMs, onAway });
+  const { lease } = contact;
   const turn = context.setupQueue();
   /** The current connection, ready or not. */
   let link: MachineLink | undefined;
   let control: UnitControl | undefined;
 
-  const maintainConnection = async (): Promise<void> => {
-    let lapsed: readonly DelayClass[] = [];
-    for (let failures = noFailures; !over.signal.aborted; ) {
-      const machine = view.state.machines.get(machineId);
-      if (!machine) return;
-      try {
-        refuseUnadopted(view.state, machine);
-        const to = await context.connect(machine, over.signal, onRegistered);
-        link = to;
-        seen.capacity = to.inventory.capacity;
-        const settingUp = setUpMachine(context, machineId, to, lapsed, () => renewOver(to.registration));
-        becomeReady(await withSetupLimit(settingUp, to, machineId, context), to);
-        failures = noFailures;
-        const reason = await to.closed;
-        lapsed = lapsedClasses(reason);
-        seen.problem = reason.message;
-        log("warning", `connection lost: ${seen.problem}`, { machine: machineId });
-        if (reason.code === "dbus-closed") seen.toleratedUntilMs = clock.now() + INTERRUPTION_MS_MAX;
-      } catch (error) {
-        if (describeError(error) !== seen.problem) log("info", describeError(error), { machine: machineId });
-        seen.problem = describeError(error);
-        failures = oneMore(failures, error);
-        lapsed = [...new Set([...lapsed, ...lapsedClasses(error)])];
-      }
-      becomeAway();
-      if (!over.signal.aborted)
-        await sleep(clock, reconnectDelayMs(failures, context.random(), hasDelayedUnits(view, machineId)));
-    }
-  };
-  const onRegistered = (to: Registration): Promise<void> => {
-    seen.obeysSinceMs = clock.now();
-    return renewAtOnce(context, machineId, to, renewOver, turn.wait);
+  const serve: Serve = async (machine, attempt) => {
+    refuseUnadopted(view.state, machine);
+    const onRegistered = async (to: Registration): Promise<void> => {
+      attempt.isRegistered = true;
+      contact.registered();
+      const mayBeSuspect = seen.phase === "away" || !isUp(view, machineId);
+      if (mayBeSuspect && !attempt.followsFailedSetup && runsOnlyAssignedUnits(view, machineId, to.inventory))
+        await withdrawEarly(context, to);
+      if (attempt.isRegistered) await renewAtOnce(context, machineId, to, renewOver, turn.wait);
+    };
+    const to = retirable(await context.connect(machine, over.signal, onRegistered, attempt.isSilent));
+    link = to;
+    seen.capacity = to.inventory.capacity;
+    const settingUp = setUpMachine(context, machineId, to, attempt.lapsed, () => renewOver(to.registration));
+    becomeReady(await withSetupLimit(settingUp, to, machineId, context), to);
+    const reason = await to.closed;
+    if (reason.code === "dbus-closed") contact.tolerate();
+    return reason;
   };
   const renewOver = (to: Registration): void => {
     lease.use(to);
     events.onRenewable(controller);
   };
-  const becomeReady = (prepared: UnitControl, to: MachineLink): void => {
+  const becomeReady = (prepared: UnitControl, to: RetirableLink): void => {
     turn.leave();
     control = prepared;
+    contact.ready(to);
     Object.assign(seen, readyObservation(to, prepared.observedUnits));
     renewOver(to.registration);
     lease.guarded();
@@ -176,18 +160,15 @@ export function createMachineController(
     context.observed(units);
   };
   const becomeAway = (): void => {
-    seen.obeysSinceMs = undefined;
     context.firstRound.done(machineId);
     turn.leave();
-    lease.use(undefined);
     link?.close();
     control?.queue.end();
     const units = over.signal.aborted && !control ? [] : affectedUnits(view, controller);
     link = control = seen.link = seen.units = seen.capacity = undefined;
     seen.phase = "away";
+    contact.lost();
     context.observed(units);
-    const report = () => seen.obeysSinceMs !== undefined || over.signal.aborted || events.onAway(machineId);
-    notBefore(clock, seen.toleratedUntilMs, report);
   };
 
   // A failover to this machine does not wait for the setup of others.
@@ -195,7 +176,7 @@ export function createMachineController(
   const checkSuspicion = () =>
     control ? withdrawSuspicion(context, machineId, link) : isUp(view, machineId) || turn.leave();
 
-  queueMicrotask(() => void maintainConnection());
+  queueMicrotask(() => void keepConnecting({ context, machineId, seen, serve, becomeAway }, over.signal));
   const controller: MachineController = Object.assign(seen, {
     machine: machineId,
     lease,
@@ -205,19 +186,15 @@ export function createMachineController(
     unitProblem: (unit: string) => control?.queue.problem(unit),
     unitProblemCode: (unit: string) => control?.queue.problemCode(unit),
     waitsFor: (unit: string) => control?.work.waitsFor(unit),
-    renew: (reason: string) => link?.close(new FlotillaError("renewed", reason, { at: machineId })),
+    renew: (message: string) => link && contact.replace(link, message),
     allowShutdown: () => link?.allowShutdown(),
     end: () => {
       over.abort();
+      contact.end();
       becomeAway();
     },
   });
   return controller;
-}
-
-function notBefore(clock: Clock, atMs: number, work: () => void): void {
-  if (clock.now() < atMs) clock.after(atMs - clock.now(), work);
-  else work();
 }
 
 /** Tells the features that the machine is ready, and reconciles its units. Returns these units. */
@@ -262,7 +239,7 @@ async function renewAtOnce(
   if (!runsOnlyAssignedUnits(view, machineId, to.inventory)) return firstRound.done(machineId);
   renewOver(to);
   await firstRound.over;
-  // A suspect machine is not renewed before its setup, and one that shuts down has no time to wait.
+  // A machine that is still suspect is not renewed before its setup, and one that shuts down has no time to wait.
   if (isUp(view, machineId)) await waitForTurn();
 }
 
@@ -281,10 +258,6 @@ function withSetupLimit<T>(
   });
   return settingUp.finally(clock.after(limitMs, () => link.close(late)));
 }
-
-const hasDelayedUnits = (view: View, machine: string): boolean =>
-  view.state.machines.get(machine)?.status !== "lost" &&
-  [...view.placedOn(machine)].some((unit) => failoverDelayMs(view, unit) > 0);
 
 /** The units that are on the machine or may have to be. */
 function unitsOf(view: View, machine: string, observedUnits: ObservedUnits): Set<string> {
@@ -551,15 +524,16 @@ function mayRunOn(view: View, machine: string, unit: string): boolean {
  * Otherwise the misplaced units are stopped first (lease.md, rule 11).
  */
 export function runsOnlyAssignedUnits(view: View, machineId: string, inventory: Inventory): boolean {
-  const { gates, running, outside, mounts, bootId } = inventory;
+  const { gates, running, outside, mounts, bootId, isFencing } = inventory;
   const isHeld = [inventory, ...inventory.classes.values()].some((one) => one.isHeld);
   const machine = view.state.machines.get(machineId);
   const isKnown =
     inventory.machineId === machineId && machine?.bootId === bootId && machine.adoptedFrom === null;
-  if (!isKnown || !isHeld || isAwaited(view.state, machineId)) return false;
+  if (!isKnown || !(isHeld || isFencing) || isAwaited(view.state, machineId)) return false;
   const left = [...running, ...outside, ...mounts.map(({ unit }) => unit)];
+  // A fence removes the gates first. A renewal then postpones its reboot (rule 25).
   return (
-    left.every((unit) => gates.has(unit)) &&
-    [...gates.keys()].every((unit) => mayRunOn(view, machineId, unit))
+    (isFencing || left.every((unit) => gates.has(unit))) &&
+    [...gates.keys(), ...left].every((unit) => mayRunOn(view, machineId, unit))
   );
 }

@@ -4,7 +4,7 @@ import type { Decision } from "../../cluster/command.ts";
 import { currentHold } from "../../cluster/leases.ts";
 import { isObeying } from "../../cluster/machines.ts";
 import { awaitedMachines } from "../../cluster/restore.ts";
-import { deadlineFor, type LeaseParameters, leaseEndsBy } from "../../lease/bound.ts";
+import { deadlineFor, type LeaseParameters, leaseEndsBy, renewalIntervalMs } from "../../lease/bound.ts";
 import { classFiles, type MachineFile } from "../../lease/machine-files.ts";
 import { isRelevant, type LateRenewal, worstRenewal } from "../../lease/margin.ts";
 import type { DelayClass } from "../../lease/paths.ts";
@@ -45,8 +45,7 @@ export function createRenewals(context: LeaderContext): Renewals {
     for (const send of sends) void send();
   };
   const next = (): void => {
-    const { ttlMs, renewalsPerTtl } = view.state.lease;
-    cancel = clock.after(ttlMs / renewalsPerTtl, () => {
+    cancel = clock.after(renewalIntervalMs(view.state.lease), () => {
       next();
       void renew(controllers.values());
     });
@@ -110,8 +109,8 @@ export interface MachineLease {
   sentUntilMs(): number | undefined;
   /** The worst renewal of the last minutes, if it was late. */
   lateRenewal(): LateRenewal | undefined;
-  /** Sends renewals over this connection from now on; undefined: there is none. */
-  use(link: Registration | undefined): void;
+  /** Sends renewals over this connection from now on, whenever `mayRenew` allows it; undefined: there is none. */
+  use(link: Registration | undefined, mayRenew?: () => boolean): void;
   /** Call it when the machine's guards have received the current lease settings. */
   guarded(): void;
   /**
@@ -119,7 +118,7 @@ export interface MachineLease {
    * the renewal, and returns whether it was accepted. `termMs` is the TTL, or the agreed duration of a planned pause.
    */
   prepare(termMs?: number): (() => Promise<boolean>) | undefined;
-  /** Resolves once no renewal is unanswered. */
+  /** Resolves once the last renewal is answered or overdue. */
   idle(): Promise<unknown>;
 }
 
@@ -128,10 +127,18 @@ const SILENCE_PER_TTL = 1 / 3;
 /** How long the guards may take to use a new script, in milliseconds. Until then the old grace may be in force. */
 const GUARDS_TAKE_UP_MS = 1_000;
 
-export function createMachineLease(machineId: string, context: LeaderContext): MachineLease {
+/** Called when a renewal is overdue. `answer` tells whether it is accepted in the end. */
+export type SilenceListener = (to: Registration, reason: FlotillaError, answer: Promise<boolean>) => void;
+
+export function createMachineLease(
+  machineId: string,
+  context: LeaderContext,
+  onSilence: SilenceListener,
+): MachineLease {
   const { epoch, clock, view, clockErrors, propose, log, meter, firstRound } = context;
   let given: { readonly lease: LeaseParameters; readonly atMs: number } | undefined;
   let link: Registration | undefined;
+  let mayRenew = (): boolean => true;
   let sentUntilMs: number | undefined;
   /** When the lease of each delay class expires, by the last renewal acknowledged on this connection. */
   let endsCs: ((delayS: DelayClass) => number) | undefined;
@@ -143,7 +150,7 @@ export function createMachineLease(machineId: string, context: LeaderContext): M
     const machine = view.state.machines.get(machineId);
     // A suspect machine is not renewed until a command withdraws the suspicion (lease.md, rule 5).
     // After a restore nothing is renewed: the old cluster may count these leases as over, and start the units elsewhere (rule 9).
-    const isHeldBack = awaitedMachines(view.state).length > 0;
+    const isHeldBack = awaitedMachines(view.state).length > 0 || !mayRenew();
     return link && !isUnanswered && !isHeldBack && machine && isObeying(machine) && machine.isExclusiveCapable
       ? machine
       : undefined;
@@ -163,16 +170,13 @@ export function createMachineLease(machineId: string, context: LeaderContext): M
   };
   const report = (decision: Decision): void =>
     void propose(decision).catch((error) => log("info", describeError(error), { machine: machineId }));
-  const renew = async (to: Registration, nextCs: number): Promise<boolean> => {
-    const silenceMs = view.state.lease.ttlMs * SILENCE_PER_TTL;
+  const renew = (to: Registration, nextCs: number): Promise<boolean> =>
+    unlessOverdue(to, send(to, nextCs), context, onSilence);
+  const send = async (to: Registration, nextCs: number): Promise<boolean> => {
     const end = (code: string, message: string): false => {
       to.close(new FlotillaError(code, message, { at: machineId }));
       return false;
     };
-    // If this process was held up, the answer may have arrived unread. It is read before the second timer.
-    let cancel = clock.after(silenceMs, () => {
-      cancel = clock.after(0, () => end("machine-silent", `no response for ${Math.round(silenceMs)} ms`));
-    });
     const machine = view.state.machines.get(machineId);
     const holdCs = (machine && currentHold(view.state, machine)?.untilCs) ?? 0;
     const delayCs = (view.state.lease.failoverDelayMs ?? 0) / 10;
@@ -197,7 +201,6 @@ export function createMachineLease(machineId: string, context: LeaderContext): M
     } catch (error) {
       return end("machine-disconnected", describeError(error));
     } finally {
-      cancel();
       meter.renewed(isAccepted, clock.now() - beganMs);
       firstRound.done(machineId);
       if (to === link) isUnanswered = false;
@@ -207,7 +210,8 @@ export function createMachineLease(machineId: string, context: LeaderContext): M
   return {
     sentUntilMs: () => sentUntilMs,
     lateRenewal: margin.lateRenewal,
-    use: (next) => {
+    use: (next, condition = () => true) => {
+      mayRenew = condition;
       if (next === link) return; // A renewal on it may still be unanswered.
       link = next;
       given = endsCs = undefined;
@@ -233,6 +237,28 @@ export function createMachineLease(machineId: string, context: LeaderContext): M
       };
     },
   };
+}
+
+/** The answer to a renewal, or false once the machine counts as silent. */
+function unlessOverdue(
+  to: Registration,
+  answer: Promise<boolean>,
+  { clock, view }: LeaderContext,
+  onSilence: SilenceListener,
+): Promise<boolean> {
+  const silenceMs = view.state.lease.ttlMs * SILENCE_PER_TTL;
+  return new Promise((resolve) => {
+    const giveUp = (): void => {
+      const message = `no response for ${Math.round(silenceMs)} ms`;
+      onSilence(to, new FlotillaError("machine-silent", message, { at: to.inventory.machineId }), answer);
+      resolve(false);
+    };
+    // If this process was held up, the answer may have arrived unread. It is read before the second timer.
+    let cancel = clock.after(silenceMs, () => {
+      cancel = clock.after(0, giveUp);
+    });
+    void answer.then(resolve).finally(() => cancel());
+  });
 }
 
 /** Measures, on the machine's clock, how much of each lease was used up when the next one arrived. */

@@ -53,7 +53,7 @@ export function cleanRemovedMachines(context: LeaderContext, replica: Replica): 
 /** Stops and removes all units there: nothing is wanted on a machine that the state does not have. */
 async function clean(context: LeaderContext, machine: MachineRecord, signal: AbortSignal): Promise<void> {
   const { id } = machine;
-  const link = await context.connect(machine, signal, async () => {});
+  const link = await context.connect(machine, signal, async () => {}, false);
   const close = () => link.close();
   signal.addEventListener("abort", close);
   try {

@@ -16,6 +16,8 @@ export interface Inventory {
   readonly running: readonly string[];
   /** The lease target is up. */
   readonly isHeld: boolean;
+  /** The guards of some delay class are fencing. */
+  readonly isFencing: boolean;
   /** Exclusive mounts. */
   readonly mounts: readonly { readonly unit: string; readonly path: string }[];
   /** Units that may have started something outside their cgroups. */
@@ -45,6 +47,7 @@ export function parseInventory(
     started: new Map<string, number>(),
     running: [] as string[],
     isHeld: false,
+    isFencing: false,
     mounts: [] as { unit: string; path: string }[],
     outside: [] as string[],
     fences: 0,
@@ -61,6 +64,7 @@ export function parseInventory(
     else if (verb === "outside") inventory.outside.push(name);
     else if (verb === "runs") inventory.running.push(name);
     else if (verb === "held") inventory.isHeld = true;
+    else if (verb === "fencing") inventory.isFencing = true;
     else if (verb === "fenced" && /^\d{1,9}$/.test(name)) inventory.fences = Number(name);
     else if (verb === "class" && /^\d{1,4} [01] \d{1,9}$/.test(`${name} ${value}`))
       inventory.classes.set(Number(name), { isHeld: value?.[0] === "1", fences: Number(value?.slice(2)) });

@@ -1,7 +1,8 @@
 import { connect, isIP, type Socket } from "node:net";
 import { systemClock } from "../../../util/clock.ts";
+import { FlotillaError } from "../../../util/error.ts";
 import type { Budget } from "../ssh/budget.ts";
-import type { Target } from "../ssh/ssh.ts";
+import { describeTarget, type Target } from "../ssh/ssh.ts";
 
 /** `banner`: the machine's sshd answers · `packet`: its kernel answers, if only to refuse · `silence`: nothing answers. */
 export type ReachResult = "banner" | "packet" | "silence";
@@ -61,6 +62,56 @@ export function probeSshPort(
         ),
       ),
     ];
+  });
+}
+
+const REPEAT_MS = 100;
+/** A working path should get one connection, because a firewall may count them. */
+const FIRST_REPEAT_MS = 250;
+/** An attempt is dropped before TCP repeats it. The first one stays, for very long round trips. */
+const PENDING_MAX = 9;
+
+/**
+ * Resolves as soon as packets pass between this host and the machine's SSH port, or a login would fail for another reason. TCP
+ * doubles its pauses, so whatever is sent during a blackout may be delayed as long again. Rejects with "machine-silent" or "aborted".
+ */
+export function waitForPort(target: Target, limitMs: number, signal: AbortSignal): Promise<void> {
+  const at = describeTarget(target);
+  return new Promise((resolve, reject) => {
+    const sockets: Socket[] = [];
+    let cancelRepeat = (): void => {};
+    const finish = (error?: FlotillaError): void => {
+      cancelRepeat();
+      cancelLimit();
+      signal.removeEventListener("abort", abort);
+      for (const socket of sockets) socket.destroy();
+      if (error) reject(error);
+      else resolve();
+    };
+    const abort = (): void =>
+      finish(new FlotillaError("aborted", "the connection attempt was aborted", { at }));
+    const cancelLimit = systemClock.after(limitMs, () =>
+      finish(new FlotillaError("machine-silent", `the SSH connection timed out after ${limitMs} ms`, { at })),
+    );
+    // A name is resolved once: look-ups that hang would occupy the threads that also write the Raft log.
+    const attempt = (host: string): Socket => {
+      const socket = connect({ host, port: target.port }, () => finish());
+      socket.on("error", ({ code }: NodeJS.ErrnoException) => UNREACHABLE.has(code) || finish());
+      if (sockets.push(socket) > PENDING_MAX) sockets.splice(1, 1)[0]?.destroy();
+      return socket;
+    };
+    const repeat = (host: string, delayMs: number): void => {
+      cancelRepeat = systemClock.after(delayMs, () => {
+        attempt(host);
+        repeat(host, REPEAT_MS);
+      });
+    };
+    if (signal.aborted) return abort();
+    signal.addEventListener("abort", abort);
+    const first = attempt(target.address);
+    if (isIP(target.address)) repeat(target.address, FIRST_REPEAT_MS);
+    else
+      first.once("lookup", (error, address) => error || first.destroyed || repeat(address, FIRST_REPEAT_MS));
   });
 }
 

@@ -132,6 +132,9 @@ function resultOf(error: unknown): ReachResult {
   return /ECONNREFUSED|ECONNRESET/.test(describeError(error)) ? "packet" : "silence";
 }
 
+/** Whether a connection failed without any packet from the machine. */
+export const isSilence = (error: unknown): boolean => resultOf(error) === "silence";
+
 function explainPacing(error: unknown): unknown {
   if (!(error instanceof FlotillaError && error.code === "machine-unreachable")) return error;
   const causes = "sshd is down, or a rate limit (ufw limit, fail2ban, MaxStartups) rejects this member";

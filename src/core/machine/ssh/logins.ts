@@ -95,6 +95,7 @@ export function createLogins(
       if (entries.get(keyOf(target)) !== entry) return leave(connection);
       const former = entry.connection;
       Object.assign(entry, { connection, dueMs: clock.now() + renewalMs(entries.size), failure: undefined });
+      park(entry);
       leave(former);
       connection.life.onEnd(() => {
         if (entry.connection === connection) release(entry, 0);
@@ -131,6 +132,7 @@ export function createLogins(
           key,
           Object.assign(entry, { machine }, machine.status !== "up" && { failure: undefined }),
         );
+        park(entry);
       }
       for (const [, { connection }] of unwanted) leave(connection);
       next();
@@ -149,6 +151,9 @@ export function createLogins(
       ),
   };
 }
+
+/** Unanswered keepalives would end the login at a suspect machine, which is the fastest way back to it. */
+const park = ({ connection, machine }: Entry): void => connection?.park?.(machine.status !== "suspect");
 
 const leave = (connection: Connection | undefined): void =>
   connection?.life.end(

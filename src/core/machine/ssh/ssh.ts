@@ -1,4 +1,4 @@
-import { connect } from "node:net";
+import { connect, Socket } from "node:net";
 import type { Duplex, Writable } from "node:stream";
 import ssh2, { Client, type ConnectConfig, type ServerHostKeyAlgorithm } from "ssh2";
 import { type Clock, every } from "../../../util/clock.ts";
@@ -17,6 +17,11 @@ export interface Connection extends Patience {
   readonly life: Lifetime;
   /** From now on the connection ends after this long a silence. */
   limitSilence(ms: number): void;
+  /**
+   * Sends nothing until the next `limitSilence`, except TCP's keepalives if `isProbed` is set. Unlike those of SSH, a lost one
+   * does not delay the data that follow.
+   */
+  park?(isProbed: boolean): void;
 }
 
 export interface ConnectOptions extends Patience {
@@ -37,6 +42,8 @@ export interface ConnectOptions extends Patience {
 export const connectLimitMs = 5_000;
 /** The default for `silenceMs`. It is long, because a machine may be busy or far away. */
 export const silenceLimitMs = 20_000;
+/** Some NAT routers forget a connection after 30 s. */
+const KEEPALIVE_MS = 10_000;
 
 /**
  * Connects and authenticates. `accept` checks the host key, and returns an error to reject it. Rejects with
@@ -97,8 +104,14 @@ export async function connectSsh(
   socket.on("error", (error) => life.end(explain(error, at)));
   await ready;
   settled();
-  const limitSilence = endOnSilence(client, socket, { life, clock, at }, silenceMs);
-  return { client, user: target.user, at, clock, life, patienceMs, limitSilence };
+  const setLimit = endOnSilence(client, socket, { life, clock, at }, silenceMs);
+  const supervise = (ms: number | undefined, isProbed: boolean): void => {
+    setLimit(ms);
+    if (socket instanceof Socket) socket.setKeepAlive(isProbed, KEEPALIVE_MS);
+  };
+  const limitSilence = (ms: number): void => supervise(ms, false);
+  const park = (isProbed: boolean): void => supervise(undefined, isProbed);
+  return { client, user: target.user, at, clock, life, patienceMs, limitSilence, park };
 }
 
 /** Does `work` over a connection of its own to an enrolled machine. */
@@ -272,7 +285,7 @@ export function gatherWrites<T extends Writable>(stream: T): T {
 const CHECKS_PER_LIMIT = 5;
 
 /**
- * Ends a connection that was silent for `limitMs`. The returned function changes the limit. ssh2's own keepalive also asks
+ * Ends a connection that was silent for `limitMs`. The returned function changes or removes the limit. ssh2's own keepalive also asks
  * when there is traffic, which was a third of an idle leader's messages (measured).
  */
 function endOnSilence(
@@ -280,7 +293,7 @@ function endOnSilence(
   socket: Pick<Duplex, "on">,
   { life, clock, at }: { readonly life: Lifetime; readonly clock: Clock; readonly at: string },
   limitMs: number,
-): (limitMs: number) => void {
+): (limitMs: number | undefined) => void {
   let isHeard = false;
   let silentChecks = 0;
   let cancel = () => {};
@@ -294,9 +307,9 @@ function endOnSilence(
       life.end(new FlotillaError("machine-silent", "the machine stopped responding", { at }));
     else if (silentChecks > 0) ask(client, life, at);
   };
-  const setLimit = (ms: number): void => {
+  const setLimit = (ms: number | undefined): void => {
     cancel();
-    if (!life.reason) cancel = every(clock, ms / CHECKS_PER_LIMIT, check);
+    if (!life.reason && ms !== undefined) cancel = every(clock, ms / CHECKS_PER_LIMIT, check);
   };
   life.onEnd(() => cancel());
   setLimit(limitMs);

@@ -15,6 +15,8 @@ export interface Caller {
   readonly clock: Clock;
   /** What its kernel closes when it dies. */
   readonly connections: Set<SimulatedConnection>;
+  /** When it last used its standby login on each machine, on the world's clock. */
+  readonly loginsUsedAtMs?: Map<string, number>;
 }
 
 /** Both ends of one SSH connection. Either end can be gone while the other does not know it yet. */
@@ -40,7 +42,7 @@ export interface Order<T> {
 }
 
 const keepaliveMs = 500;
-const keepaliveCount = 3;
+const silenceMs = 2_000;
 const idleMs = 30_000;
 
 /** An established connection to the machine's present boot: it registers at once, and serves what it is asked. */
@@ -53,19 +55,23 @@ export function openConnection(
     readonly epoch: number;
     readonly seq: number;
     readonly from: string | null;
+    readonly patienceMs?: number;
   },
   world: World,
 ): SimulatedConnection {
   const { clock, random, net, judge } = world;
   const life = createLifetime();
   const at = machine.id;
+  const roundTripMs = () => world.network.faults.roundTripMs;
   const up = createWire({
+    roundTripMs,
     clock,
     random,
     isCut: () => net.isCut(caller.id, at),
     lateMs: () => net.lateMs(at),
   });
   const down = createWire({
+    roundTripMs,
     clock,
     random,
     isCut: () => net.isCut(at, caller.id),
@@ -139,7 +145,7 @@ export function openConnection(
   const keepAlive = (): void => {
     caller.clock.after(keepaliveMs, () => {
       if (life.reason) return;
-      if (caller.clock.now() - heardAtMs > keepaliveMs * (keepaliveCount + 1))
+      if (caller.clock.now() - heardAtMs > Math.max(silenceMs, as.patienceMs ?? 0))
         return life.end(new FlotillaError("machine-silent", "keepalives are not answered", { at }));
       toMachine(() => down.send(() => hear(() => {})));
       keepAlive();

@@ -1,4 +1,4 @@
-import { overdueMs } from "../../../../src/core/lease/guard.ts";
+import { overdueMs, postponementMsMax } from "../../../../src/core/lease/guard.ts";
 import { type DelayClass, furthestDeadlineCs } from "../../../../src/core/lease/paths.ts";
 import type { Life } from "../clock.ts";
 
@@ -8,6 +8,7 @@ export interface ClassDirectory {
   /** The second number in the file of the deadline. */
   moreCs: number;
   isValid: boolean;
+  isFencing?: boolean;
   readonly gates: Map<string, number>;
   readonly mounts: Map<string, string>;
   readonly fenced: Set<number>;
@@ -30,6 +31,7 @@ export const directoryOf = (run: RunDirectory, delayS: DelayClass) =>
 export interface RunDirectory extends ClassDirectory {
   readonly classes: Map<number, ClassDirectory>;
   registered: { readonly cluster: string; readonly epoch: number; readonly seq: number } | undefined;
+  isAdopted?: boolean;
   readonly starting: Map<string, number>;
   readonly started: Map<string, number>;
   readonly gated: Map<string, number>;
@@ -83,6 +85,9 @@ export interface Guarded {
   isSetUp(): boolean;
   /** A planted bug: the last resort waits for the next step of the fence. */
   readonly isLastResortLate: boolean;
+  /** A planted bug: a reboot that was postponed once waits for the longest postponement. */
+  readonly isPostponedBlindly: boolean;
+  isAdopted(): boolean;
   /** An earlier order to stop the target that PID 1 has not taken yet. */
   isStopping(): boolean;
   /** The same for its start. */
@@ -111,6 +116,12 @@ export function startGuard(guarded: Guarded): void {
   const areMountsLeft = () => mounts.some(guarded.isMounted);
   const isExclusiveLeft = () => guarded.isBusy() || guarded.isSetUp() || areMountsLeft();
   const isLeft = () => isExclusiveLeft() || guarded.isHeld() || guarded.isStopping();
+  const isPostponed = () => {
+    const nowCs = guarded.nowCs();
+    // The script unmounts for as long as a mount is left.
+    if (nowCs >= end + postponementMsMax / 10 || guarded.isAdopted() || areMountsLeft()) return false;
+    return (guarded.isPostponedBlindly ? end : nowCs) < run.deadlineCs + run.moreCs;
+  };
   const grant = () => {
     over = 0;
     run.isValid = true;
@@ -134,11 +145,13 @@ export function startGuard(guarded: Guarded): void {
       life.clock.after(overdueMs, () => !run.isValid && guarded.isSetUp() && guarded.reboot());
     if (end <= now) end = over + rebootCs;
     const mine = end;
-    life.clock.after((end - now) * 10, () => {
+    const lastResort = () => {
       const isRenewed = run.isValid && run.deadlineCs + run.moreCs > guarded.nowCs();
       if (over === 0 || end !== mine || guarded.isLastResortLate || isRenewed) return;
-      if (isExclusiveLeft()) guarded.reboot();
-    });
+      if (isPostponed()) life.clock.after(100, lastResort);
+      else if (isExclusiveLeft()) guarded.reboot();
+    };
+    life.clock.after((end - now) * 10, lastResort);
   };
   const isDue = () => {
     if (guarded.isBusy() || guarded.isSetUp() || guarded.isHeld()) return true;
@@ -149,7 +162,7 @@ export function startGuard(guarded: Guarded): void {
   const force = () => {
     if (guarded.isBusy()) guarded.killSlice();
     for (const path of mounts) if (guarded.isMounted(path)) guarded.unmount(path);
-    if (now >= end && isExclusiveLeft()) guarded.reboot();
+    if (now >= end && !isPostponed() && isExclusiveLeft()) guarded.reboot();
   };
   const fence = () => {
     if (run.isValid) {
@@ -182,6 +195,7 @@ export function startGuard(guarded: Guarded): void {
     load();
     if (now < dl && (run.isValid || !isLeft())) grant();
     else fence();
+    run.isFencing = over > 0;
     const { tickCs, unmountCs } = guarded.times();
     const next = [dl, over, over + unmountCs].filter((at) => at > now && at - now < tickCs);
     life.clock.after(

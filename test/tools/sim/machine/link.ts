@@ -1,10 +1,11 @@
 import { isLeaseTarget, namesOf } from "../../../../src/core/lease/paths.ts";
 import type { MachineLink, Registration } from "../../../../src/core/machine/link.ts";
 import { openSession } from "../../../../src/core/machine/session.ts";
-import { withDeadline } from "../../../../src/core/machine/ssh/lifetime.ts";
+import { scaleTimeout, withDeadline } from "../../../../src/core/machine/ssh/lifetime.ts";
 import type { JobResult } from "../../../../src/core/machine/systemd/systemd.ts";
 import type { UnitState } from "../../../../src/core/machine/systemd/unit-state.ts";
 import { parseResolver } from "../../../../src/features/dns/scripts.ts";
+import { sleep } from "../../../../src/util/clock.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import { runEngine } from "../whole/mirrors.ts";
 import type { World } from "../whole/world.ts";
@@ -20,14 +21,21 @@ import type { Boot, SimulatedMachine } from "./machine.ts";
 const connectLimitMs = 5_000;
 const callLimitMs = 25_000;
 const reloadMs = 40;
+/** TCP, the banner, two for the key exchange, two for authentication, and two to start the session script. */
+const loginRoundTrips = 8;
+/** The D-Bus channel and its authentication, SFTP, and opening and closing the files of the units. */
+const setupRoundTrips = 8;
+/** A standby login that was used is replaced within this time. */
+const replaceLoginMs = 5_000;
 
 export interface Registering {
   readonly cluster: string;
   readonly epoch: number;
-  readonly seq: number;
+  readonly nextSeq: () => number;
   readonly from: string | null;
   readonly signal: AbortSignal;
   readonly patienceMs?: number;
+  readonly isSilent?: boolean;
   readonly onRegistered: (registration: Registration) => Promise<void>;
   readonly onRenewal: () => void;
 }
@@ -41,7 +49,7 @@ export async function connectSimulated(
 ): Promise<MachineLink> {
   const at = machine.id;
   const boot = await reach(machine, caller, as, world);
-  const connection = openConnection(machine, boot, caller, as, world);
+  const connection = openConnection(machine, boot, caller, { ...as, seq: as.nextSeq() }, world);
   const { life, channel } = connection;
   const abort = () => life.end(new FlotillaError("aborted", "connecting was given up", { at }));
   as.signal.addEventListener("abort", abort);
@@ -61,10 +69,13 @@ export async function connectSimulated(
         life.end(reason),
     };
     await life.during(as.onRegistered(registration));
+    await life.during(sleep(caller.clock, setupRoundTrips * world.network.faults.roundTripMs));
     const states: ((state: UnitState) => void)[] = [];
-    await watchStates(connection, (state) => {
+    const watching = watchStates(connection, (state) => {
       for (const listener of states) listener(state);
     });
+    const limitMs = scaleTimeout(callLimitMs, as);
+    await withDeadline(watching, { clock: caller.clock, limitMs, what: "subscribe", at });
     const { gate, ungate, markStarting, markStarted, forget } = session;
     return {
       ...session,
@@ -192,34 +203,43 @@ function fallible<Calls extends Record<string, (...args: never[]) => Promise<unk
   return Object.fromEntries(wrapped);
 }
 
-/** Until the SSH connection stands: a few round trips, in which the machine has to answer. */
+/** Waits until the session script runs. A standby login saves the round trips, unless it is used while the path is cut. */
 function reach(
   machine: SimulatedMachine,
   caller: Caller,
-  { signal, patienceMs = 0 }: Registering,
+  { signal, patienceMs = 0, isSilent }: Registering,
   world: World,
 ): Promise<Boot> {
-  const { random, net, clock } = world;
+  const { random, net, clock, network } = world;
   const at = machine.id;
-  const trip = new Promise<Boot>((resolve) => {
+  const takeLogin = (): boolean => {
+    const usedAtMs = caller.loginsUsedAtMs?.get(at) ?? 0;
+    caller.loginsUsedAtMs?.set(at, clock.now());
+    return clock.now() - usedAtMs > replaceLoginMs;
+  };
+  const limitMs = Math.max(connectLimitMs, patienceMs);
+  let isOver = false;
+  return new Promise<Boot>((resolve, reject) => {
+    caller.clock.after(limitMs, () => {
+      isOver = true;
+      reject(new FlotillaError("machine-silent", `connecting: timed out after ${limitMs} ms`, { at }));
+    });
     const tryOnce = (): void => {
-      if (signal.aborted) return;
+      if (signal.aborted || isOver) return;
       const { boot } = machine;
-      const isOpen = boot && !net.isCut(caller.id, at) && !net.isCut(at, caller.id);
-      if (!isOpen) return void clock.after(300, tryOnce);
-      boot.life.clock.after(10 + random() * 60 + net.lateMs(at), () =>
-        machine.boot === boot && !net.isCut(at, caller.id)
-          ? caller.life.happen(() => resolve(boot))
-          : clock.after(300, tryOnce),
+      const isOpen = boot && !machine.dropsLogins && !net.isCut(caller.id, at) && !net.isCut(at, caller.id);
+      const hasLogin = (isOpen || !isSilent) && takeLogin();
+      if (!isOpen) return void clock.after(isSilent ? 100 : 300, tryOnce);
+      const roundTrips = (isSilent ? 1 : 0) + (hasLogin ? 0 : loginRoundTrips);
+      boot.life.clock.after(
+        roundTrips * network.faults.roundTripMs + 10 + random() * 60 + net.lateMs(at),
+        () =>
+          machine.boot === boot && !net.isCut(at, caller.id)
+            ? caller.life.happen(() => resolve(boot))
+            : clock.after(300, tryOnce),
       );
     };
     tryOnce();
-  });
-  return withDeadline(trip, {
-    clock: caller.clock,
-    limitMs: Math.max(connectLimitMs, patienceMs),
-    what: "connecting",
-    at,
   });
 }
 

@@ -62,6 +62,8 @@ export interface SimulatedMachine {
   isKeptOff: boolean;
   /** The answer to a request for a reboot, if it is refused. */
   rebootRefusal?: string | undefined;
+  /** A firewall drops new connections. */
+  dropsLogins?: boolean;
   powerOn(): void;
   powerOff(): void;
   /** In order, as `systemctl poweroff` or `reboot` does it. */
@@ -201,6 +203,8 @@ export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world
       isSetUp: () =>
         mutant !== "setup-killed" && copies().some((copy) => copy.setsUp && copy.slice === slice),
       isLastResortLate: mutant === "last-resort-late",
+      isPostponedBlindly: mutant === "postponed-blindly",
+      isAdopted: () => boot.run.isAdopted === true,
       isHeld: () => isLeaseUp(systemd, delayS),
       isMounted: (path) => copies().some(({ mount }) => mount?.where === path),
       isStopping: () => pending.stop > 0,

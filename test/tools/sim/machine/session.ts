@@ -54,6 +54,7 @@ export function registerSession(
   if (from !== null) {
     givenUp.set(from, cluster);
     givenUp.delete(cluster);
+    run.isAdopted = true;
     const latestCs = nowCs() + pauseMaxMs / 10;
     for (const [, directory] of classesIn(run))
       if (
@@ -145,7 +146,8 @@ export function registerSession(
   };
 
   say(`hello ${nowCs()} ${bootId} ${machineId}`);
-  for (const [delayS, { gates, mounts, fenced }] of classesIn(run)) {
+  for (const [delayS, { gates, mounts, fenced, isFencing }] of classesIn(run)) {
+    if (isFencing) say("fencing 1");
     const isHeld = isLeaseUp(systemd, delayS);
     if (isHeld && delayS === undefined) say("held 1");
     for (const { name, copy } of systemd.cells())

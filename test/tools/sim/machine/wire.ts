@@ -11,6 +11,7 @@ export interface Path {
   readonly clock: Clock;
   readonly random: () => number;
   isCut(): boolean;
+  roundTripMs(): number;
   /** How long a message sits in a buffer near its end, in milliseconds: no cut reaches it there. */
   lateMs(): number;
 }
@@ -18,8 +19,8 @@ export interface Path {
 const retransmitMs = 200;
 const retransmitMsMax = 10_000;
 
-export function createWire({ clock, random, isCut, lateMs }: Path): Wire {
-  const queue: { readonly arrive: () => void; readonly dueAt: number; isBeyond: boolean }[] = [];
+export function createWire({ clock, random, isCut, lateMs, roundTripMs }: Path): Wire {
+  const queue: { readonly arrive: () => void; dueAt: number; isBeyond: boolean }[] = [];
   let isDestroyed = false;
   let isMoving = false;
   let waits = 0;
@@ -31,9 +32,10 @@ export function createWire({ clock, random, isCut, lateMs }: Path): Wire {
       return;
     }
     if (!next.isBeyond && isCut()) {
-      const delayMs = Math.min(retransmitMs * 2 ** waits++, retransmitMsMax);
+      const delayMs = Math.min((retransmitMs + roundTripMs()) * 2 ** waits++, retransmitMsMax);
       return void clock.after(delayMs, move);
     }
+    if (waits > 0) next.dueAt = Math.max(next.dueAt, clock.now() + roundTripMs() / 2);
     waits = 0;
     next.isBeyond = true;
     if (next.dueAt > clock.now()) return void clock.after(next.dueAt - clock.now(), move);
@@ -44,7 +46,7 @@ export function createWire({ clock, random, isCut, lateMs }: Path): Wire {
   return {
     send: (arrive) => {
       if (isDestroyed) return;
-      queue.push({ arrive, dueAt: clock.now() + lateMs(), isBeyond: false });
+      queue.push({ arrive, dueAt: clock.now() + roundTripMs() / 2 + lateMs(), isBeyond: false });
       if (isMoving) return;
       isMoving = true;
       clock.after(0.2 + random() * 3, move);

@@ -150,6 +150,18 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
       "if (name) return []; const violations: Violation[] = [];",
     ]),
   ),
+  "failed-setup-renewed": ofScene(
+    "hung-systemd",
+    edit("lease.md 24: a machine whose setup has failed is not renewed before the next one", /no failover/, [
+      "core/leader/machines/controller.ts",
+      "!attempt.followsFailedSetup && ",
+      "",
+    ]),
+  ),
+  "postponed-blindly": ofScene(
+    "slow-fence",
+    planted("lease.md 25: a reboot is postponed only until the deadline", violations.falseProof),
+  ),
   "stop-not-awaited": ofScene(
     "unmount",
     edit(

@@ -83,6 +83,7 @@ export async function startMember(
   const clock = onCourse(life.clock, course, random() * 1e6);
   const replica = history.watch(id, createReplica(clock));
   const running: Running = { life, clock, connections: new Set(), replica };
+  const loginsUsedAtMs = new Map<string, number>();
   member.running = running;
   trace(`${id} starts`);
   try {
@@ -108,22 +109,17 @@ export async function startMember(
           const about = [machine, unit].filter((part) => part !== undefined).join(" ");
           trace(`${id} ${severity}: ${about} ${message}`);
         },
-        connect: (machine, { cluster, epoch, seq, signal, onRegistered, patienceMs }) => {
+        connect: (machine, as) => {
           const target = machines.find((one) => one.id === machine.id);
           if (!target) throw new FlotillaError("machine-unreachable", `no machine ${machine.id}`);
-          const caller = { id, life, clock, connections: running.connections };
+          const caller = { id, life, clock, connections: running.connections, loginsUsedAtMs };
           const from = machine.adoptedFrom;
           const onRenewal = () => {
             const { status } = replica.state.machines.get(machine.id) ?? {};
             if (status === "suspect" || status === "lost")
               judge.object(`${id} renews ${machine.id}, which is ${status}`);
           };
-          return connectSimulated(
-            target,
-            caller,
-            { cluster, epoch, seq, from, signal, onRegistered, onRenewal, patienceMs },
-            world,
-          );
+          return connectSimulated(target, caller, { ...as, from, onRenewal }, world);
         },
         reach: reachFrom(id, machines, world),
         operate: fenceFrom(life, machines, world),

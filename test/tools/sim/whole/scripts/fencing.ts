@@ -143,7 +143,7 @@ export const fencingScripts = {
     const as = {
       cluster: clusterId,
       epoch: 1,
-      seq: 1,
+      nextSeq: () => 1,
       from: null,
       signal,
       onRegistered: async () => {},

@@ -58,7 +58,7 @@ export const slownessScripts = {
       await wait(10_000);
       const isReported = () => leader().controllers.get(home.id)!.lease.lateRenewal() !== undefined;
       if (isReported()) world.judge.object("false_reports: a punctual renewal is called late");
-      await cutOff(home, 16_000);
+      await cutOff(home, 21_000);
       await wait(20_000);
       if (!isReported()) world.judge.object("false_reports: a late renewal is not reported");
       if (home.boot?.run.fenced.size !== 0)

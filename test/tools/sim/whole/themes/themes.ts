@@ -10,6 +10,7 @@ import { rollouts } from "../scripts/rollouts.ts";
 import { slownessScripts } from "../scripts/slowness.ts";
 import { syncOperationScripts } from "../scripts/sync-operations.ts";
 import { syncVolumeScripts } from "../scripts/sync-volumes.ts";
+import { toleranceScripts } from "../scripts/tolerance.ts";
 import type { Theme } from "../theme.ts";
 import { adoption } from "./adoption.ts";
 import { contents } from "./contents.ts";
@@ -55,6 +56,7 @@ export const themes = {
   ...replicaSetScripts,
   ...newLeaderScripts,
   ...slownessScripts,
+  ...toleranceScripts,
   ...syncVolumeScripts,
   ...syncOperationScripts,
 } satisfies Record<string, Theme>;

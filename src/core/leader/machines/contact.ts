@@ -1,0 +1,130 @@
+import { describeError, FlotillaError } from "../../../util/error.ts";
+import { isShuttingDown } from "../../cluster/machines.ts";
+import type { MachineLink, Registration } from "../../machine/link.ts";
+import type { LeaderContext } from "../context.ts";
+import { createMachineLease, type MachineLease } from "./lease.ts";
+import type { RetirableLink } from "./retirable-link.ts";
+
+/** Tracks whether a machine answers, and keeps its lease alive while a connection is replaced (lease.md, rule 24). */
+export interface Contact {
+  readonly lease: MachineLease;
+  /** A new connection has registered, which ends the former one. */
+  registered(): void;
+  /** The machine is ready over this connection. */
+  ready(link: RetirableLink): void;
+  /** Takes a connection out of use without suspecting the machine. If it was ready, it still renews the lease. */
+  replace(link: MachineLink, message: string): void;
+  /** The current connection has ended or was retired, or an attempt has failed. */
+  lost(): void;
+  /** The connection is ending for a harmless reason, so the machine is not reported at once. */
+  tolerate(): void;
+  end(): void;
+}
+
+interface ContactOptions {
+  readonly context: LeaderContext;
+  readonly machineId: string;
+  /** The fields of ObservedMachine that the contact maintains. */
+  readonly seen: { obeysSinceMs: number | undefined; toleratedUntilMs: number };
+  /** How long a retired connection stays open. A machine that accepts no new one cannot be managed, and must lose its lease. */
+  readonly limitMs: () => number;
+  readonly onAway: () => void;
+}
+
+interface RetiredConnection {
+  readonly registration: Registration;
+  readonly mayRenew: () => boolean;
+}
+
+/**
+ * How long the expected end of a connection is tolerated, in milliseconds. systemd closes D-Bus connections when it re-executes
+ * itself, and a registration ends the former connection before it answers. No takeover happens that early.
+ */
+const INTERRUPTION_MS_MAX = 2_000;
+
+export function createContact({ context, machineId, seen, limitMs, onAway }: ContactOptions): Contact {
+  const { clock, view } = context;
+  let current: RetirableLink | undefined;
+  let retired: RetiredConnection | undefined;
+
+  const lease = createMachineLease(machineId, context, (to, reason, answer) => {
+    const wasRetired = retired !== undefined;
+    retire(reason);
+    if (to !== retired?.registration) return to.close(reason);
+    seen.obeysSinceMs = undefined;
+    if (wasRetired) reportAbsence();
+    void answer.then((isAccepted) => isAccepted && resume(to));
+  });
+  const resume = (to: Registration): void => {
+    if (to !== retired?.registration || !retired.mayRenew()) return;
+    seen.obeysSinceMs = clock.now();
+    void withdrawEarly(context, to);
+  };
+  const retire = (reason: FlotillaError): void => {
+    if (!current) return;
+    const { registration } = current;
+    const placed = [...view.placedOn(machineId)];
+    const mayRenew = (): boolean => placed.every((unit) => view.placedOn(machineId).has(unit));
+    retired = { registration, mayRenew };
+    lease.use(registration, mayRenew);
+    const cancel = clock.after(limitMs(), () => disconnect(registration));
+    void current.retire(reason).then(() => {
+      cancel();
+      if (registration !== retired?.registration) return;
+      if (seen.obeysSinceMs !== undefined) tolerate();
+      retired = undefined;
+      lost();
+    });
+    current = undefined;
+  };
+  const closeRetired = (): void => {
+    if (retired) disconnect(retired.registration);
+    retired = undefined;
+    lease.use(undefined);
+  };
+  const lost = (): void => {
+    current = undefined;
+    if (!retired) {
+      seen.obeysSinceMs = undefined;
+      lease.use(undefined);
+    }
+    reportAbsence();
+  };
+  const reportAbsence = (): void => {
+    const waitMs = seen.toleratedUntilMs - clock.now();
+    if (waitMs > 0) clock.after(Math.ceil(waitMs), reportAbsence);
+    else if (seen.obeysSinceMs === undefined) onAway();
+  };
+  const tolerate = (): void => {
+    seen.toleratedUntilMs = clock.now() + INTERRUPTION_MS_MAX;
+  };
+  const registered = (): void => {
+    closeRetired();
+    seen.obeysSinceMs = clock.now();
+  };
+  const ready = (link: RetirableLink): void => {
+    current = link;
+  };
+  const replace = (link: MachineLink, message: string): void => {
+    const reason = new FlotillaError("renewed", message, { at: machineId });
+    tolerate();
+    if (link === current) retire(reason);
+    else link.close(reason);
+  };
+  return { lease, registered, ready, replace, lost, tolerate, end: closeRetired };
+}
+
+const disconnect = ({ close, inventory }: Registration): void =>
+  close(new FlotillaError("closed", "the connection was replaced", { at: inventory.machineId }));
+
+/** Withdraws a suspicion, including one that is only proposed so far, before the machine's units are read. */
+export async function withdrawEarly(context: LeaderContext, { inventory }: Registration): Promise<void> {
+  const { machineId, bootId } = inventory;
+  const machine = context.view.state.machines.get(machineId);
+  if (!machine || machine.status === "lost" || machine.adoptedFrom !== null || isShuttingDown(machine))
+    return;
+  // After a failure the machine stays suspect until its setup.
+  await context
+    .propose({ kind: "machine-up", machine: machineId, bootId })
+    .catch((error) => context.log("info", describeError(error), { machine: machineId }));
+}

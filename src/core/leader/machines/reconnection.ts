@@ -1,0 +1,77 @@
+import { sleep } from "../../../util/clock.ts";
+import { describeError, type FlotillaError } from "../../../util/error.ts";
+import type { MachineRecord } from "../../cluster/state.ts";
+import type { DelayClass } from "../../lease/paths.ts";
+import { isSilence, noFailures, oneMore, reconnectDelayMs } from "../../machine/ssh/budget.ts";
+import { failoverDelayMs } from "../../schedule/exclusive.ts";
+import type { View } from "../../schedule/view.ts";
+import type { LeaderContext } from "../context.ts";
+import { lapsedClasses } from "./lease.ts";
+
+/** One attempt to connect, with what the earlier ones have shown. */
+interface Attempt {
+  readonly lapsed: readonly DelayClass[];
+  /** See `LeaderContext.connect`. */
+  readonly isSilent?: boolean;
+  /** Since the machine was last ready, a setup has failed over a working connection. */
+  readonly followsFailedSetup?: boolean;
+  /** True from the registration until the attempt ends. */
+  isRegistered?: boolean;
+}
+
+/** Connects, and resolves with the reason when the machine is no longer ready. Rejects if it never was. */
+export type Serve = (machine: MachineRecord, attempt: Attempt) => Promise<FlotillaError>;
+
+interface ReconnectionOptions {
+  readonly context: LeaderContext;
+  readonly machineId: string;
+  readonly seen: { problem: string | undefined };
+  readonly serve: Serve;
+  readonly becomeAway: () => void;
+}
+
+/** Connects to a machine again and again, until `signal` is aborted or the machine is removed. */
+export async function keepConnecting(options: ReconnectionOptions, signal: AbortSignal): Promise<void> {
+  const { context, machineId, seen, serve, becomeAway } = options;
+  const { clock, view, log } = context;
+  let attempt: Attempt = { lapsed: [] };
+  let failures = noFailures;
+  while (!signal.aborted) {
+    const machine = view.state.machines.get(machineId);
+    if (!machine) return;
+    try {
+      const reason = await serve(machine, attempt);
+      seen.problem = reason.message;
+      log(reason.code === "renewed" ? "info" : "warning", `connection lost: ${seen.problem}`, {
+        machine: machineId,
+      });
+      failures = noFailures;
+      attempt = { lapsed: lapsedClasses(reason), isSilent: isSilence(reason) };
+    } catch (error) {
+      if (describeError(error) !== seen.problem) log("info", describeError(error), { machine: machineId });
+      seen.problem = describeError(error);
+      failures = oneMore(failures, error);
+      const hasFailedSetup = attempt.isRegistered === true && !isSilence(error);
+      attempt.isRegistered = false;
+      attempt = {
+        lapsed: [...new Set([...attempt.lapsed, ...lapsedClasses(error)])],
+        isSilent: isSilence(error) && isExpectedBack(view, machineId),
+        followsFailedSetup: attempt.followsFailedSetup || hasFailedSetup,
+      };
+      // A timeout is pause enough.
+      if (attempt.isSilent && failures.code === "machine-silent") failures = noFailures;
+    }
+    becomeAway();
+    if (!signal.aborted)
+      await sleep(clock, reconnectDelayMs(failures, context.random(), hasDelayedUnits(view, machineId)));
+  }
+}
+
+function isExpectedBack({ state }: View, machine: string): boolean {
+  const status = state.machines.get(machine)?.status;
+  return status === "up" || status === "suspect";
+}
+
+const hasDelayedUnits = (view: View, machine: string): boolean =>
+  view.state.machines.get(machine)?.status !== "lost" &&
+  [...view.placedOn(machine)].some((unit) => failoverDelayMs(view, unit) > 0);

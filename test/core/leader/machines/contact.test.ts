@@ -1,0 +1,68 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { createContact } from "../../../../src/core/leader/machines/contact.ts";
+import { retirable } from "../../../../src/core/leader/machines/retirable-link.ts";
+import { testCluster } from "../../cluster/state.ts";
+import { fakeMachine } from "../link.ts";
+import { testContext } from "../test-context.ts";
+
+/** A ready machine that has answered neither a renewal nor a start for a second, and is suspect. */
+async function silentMachine() {
+  const cluster = testCluster("m1");
+  const base = testContext(cluster);
+  const placed = new Set(["db.service"]);
+  const context = { ...base, view: { ...base.view, placedOn: () => placed } };
+  const raw = fakeMachine("m1").link;
+  const answers = [];
+  const starts = [];
+  raw.registration.renew = () => new Promise((resolve) => answers.push(resolve));
+  raw.start = (unit) => new Promise(() => starts.push(unit));
+  const link = retirable(raw);
+  const seen = { obeysSinceMs: 0, toleratedUntilMs: 0 };
+  const onAway = () => void context.propose({ kind: "suspect", machine: "m1", reason: "silence" });
+  const contact = createContact({ context, machineId: "m1", seen, limitMs: () => 15_000, onAway });
+  contact.ready(link);
+  contact.lease.use(link.registration);
+  void link.closed.then(contact.lost);
+  const start = link.start("db.service").catch(({ code }) => code);
+  void contact.lease.prepare()();
+  await context.clock.advance(1_000);
+  const status = () => cluster.state.machines.get("m1").status;
+  assert.is(status(), "suspect");
+  const answer = async () => {
+    answers.shift()("ok");
+    await new Promise(setImmediate);
+  };
+  return { clock: context.clock, lease: contact.lease, link, placed, start, starts, status, answer };
+}
+
+test("nothing waits for a silent connection, and it takes no more commands", async () => {
+  const { lease, link, start, starts } = await silentMachine();
+  assert.is(await start, "machine-silent");
+  assert.is(await lease.idle(), false);
+  assert.is(await link.start("web.service").catch(({ code }) => code), "machine-silent");
+  assert.equal(starts, ["db.service"]);
+});
+
+test("a late answer resumes the renewals, for a limited time", async () => {
+  const { clock, lease, status, answer } = await silentMachine();
+  await answer();
+  assert.is(status(), "up");
+  assert.ok(lease.prepare());
+  await clock.advance(20_000);
+  assert.is(status(), "suspect");
+  assert.is(lease.prepare(), undefined);
+});
+
+test("it renews nothing once a unit has been released, before or after the answer", async () => {
+  const before = await silentMachine();
+  before.placed.clear();
+  await before.answer();
+  assert.is(before.status(), "suspect");
+  const after = await silentMachine();
+  await after.answer();
+  after.placed.clear();
+  assert.is(after.lease.prepare(), undefined);
+});
+
+test.run();
