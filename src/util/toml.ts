@@ -1,4 +1,5 @@
 import { parse, TomlError } from "smol-toml";
+import { describeLookalike } from "./lookalike.ts";
 
 /** Characters that web pages and word processors put in place of blanks, quotes and hyphens. */
 const lookalike = /^[\u00a0\u2000-\u201f\u2028-\u202f\u205f\u3000«»]/u;
@@ -20,8 +21,7 @@ export function parseToml(text: string): Record<string, unknown> {
     error.message = error.message.replace(headersTable.test(text) ? anyValue : secretValue, "$1 ***");
     const [found] = lookalike.exec(text.split("\n")[error.line - 1]?.slice(error.column - 1) ?? "") ?? [];
     if (found === undefined) throw error;
-    const code = `U+${found.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}`;
-    error.message = `${code} is a Unicode lookalike of the expected character; retype it. ${error.message}`;
+    error.message = `${describeLookalike(found)}. ${error.message}`;
     throw error;
   }
 }

@@ -103,9 +103,17 @@ export const invalidOption = (
 ): FlotillaError => {
   const assignment = assignmentsIn(ctx, "X-Flotilla").find((one) => one.line === line);
   const hasComment = assignment !== undefined && commentIn(ctx, assignment) !== undefined;
+  // Options that take a list remove the quotes, and their errors show the item without them.
+  const value = assignment?.value ?? "";
+  const hasQuotes = /^(["']).*\1$/.test(value) && message.endsWith(value);
+  const hints = [
+    ...(hasComment ? ["a comment must be on its own line"] : []),
+    ...(hasQuotes ? ["remove the quotes, which are part of the value"] : []),
+    hint,
+  ];
   return new FlotillaError("flotilla-option-invalid", message, {
     at: placeOf(ctx, line),
-    hint: hasComment ? `a comment must be on its own line; ${hint}` : hint,
+    hint: hints.join("; "),
   });
 };
 

@@ -99,4 +99,12 @@ test("a mistake is an error with its line", () => {
   }
 });
 
+test("the error names quotes that make a value invalid", () => {
+  for (const line of ['Data="/var/lib/notes"', "OnFailure='move'", 'Exclusive="yes"'])
+    assert.throws(
+      () => optionsOf(line),
+      ({ hint }) => hint.startsWith("remove the quotes"),
+    );
+});
+
 test.run();

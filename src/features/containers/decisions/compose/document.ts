@@ -10,6 +10,7 @@ import {
   parseDocument,
   visit,
 } from "yaml";
+import { describeLookalike } from "../../../../util/lookalike.ts";
 import type { Findings } from "./findings.ts";
 
 /** A YAML value with its file and line. Scalars are never converted: `0123`, `no` and `22:22` stay as they are written. */
@@ -53,6 +54,7 @@ export function parseYaml(text: string, file: string, findings: Findings): Node 
     const strict = parseStrictly(text);
     const { document, lineCounter } = parseLeniently(text, strict) ?? strict;
     const placeOf = (offset: number): string => `${file}:${Math.max(1, lineCounter.linePos(offset).line)}`;
+    warnOfLookalikes(document, text, placeOf, findings);
     const [error] = document.errors;
     if (!error) return createExpander(placeOf)(document.contents, `${file}:1`, 0);
     if (error.code === "RESOURCE_EXHAUSTION") return findings.refuse({ at: file }, tooDeep);
@@ -63,6 +65,27 @@ export function parseYaml(text: string, file: string, findings: Findings): Node 
     if (error instanceof RangeError) return findings.refuse({ at: file }, tooDeep);
     throw error;
   }
+}
+
+/** A Unicode space as indentation, after a hyphen, or beside the colon of a key. */
+const falseSpace = /^ *(?:-|[\w.-]+:|[\w.-]+(?=.:))?([\u00a0\u2000-\u200b\u202f\u3000])/m;
+
+/** YAML reads such a space as a letter, so the error that follows is about something else. */
+function warnOfLookalikes(
+  document: Document,
+  text: string,
+  placeOf: (offset: number) => string,
+  findings: Findings,
+): void {
+  if (!falseSpace.test(text)) return;
+  visit(document, {
+    Scalar: (_, { type, range }) => {
+      if (type !== "PLAIN" || !range) return;
+      // The colon of a key follows its range.
+      const space = falseSpace.exec(text.slice(range[0], range[1] + 1))?.[1];
+      if (space) findings.warn({ at: placeOf(range[0]) }, describeLookalike(space));
+    },
+  });
 }
 
 interface Parsed {

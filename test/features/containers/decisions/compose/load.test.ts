@@ -164,4 +164,18 @@ test("the reference lists the keys of the table", () => {
     assert.match(page, `\n| ${scope} | ${list(supported)} | ${list(Object.keys(ignored))} |\n`);
 });
 
+test("a no-break space in the place of a space is named", () => {
+  for (const text of [
+    web("user:\u00a0www"),
+    web("user:\u00a0www", "init: true"),
+    web("user\u00a0: www"),
+    web("\u00a0user: www"),
+    "services:\n\n  web:\n    image:\u00a0nginx\n",
+    "services:\n  web:\n    ports:\n      -\u00a080:80\n",
+  ])
+    assert.match(convert({ "compose.yaml": text }).reports.join("\n"), "compose.yaml:4 U+00A0 ", text);
+  const values = web('user: "a:\u00a0b"', "environment:", "  PRICE: 5\u00a0EUR");
+  assert.not.match(convert({ "compose.yaml": values }).reports.join("\n"), "U+00A0");
+});
+
 test.run();
