@@ -151,4 +151,23 @@ test("a container that the user has unloaded does not fail a command for its pro
   }
 });
 
+test("a project's equal rows are printed once, unless a column names the unit", async () => {
+  const rows = async (line: string) => (await ctl(`${line} --no-legend`)).stdout.trimEnd().split("\n");
+  assert.equal(await rows("list-units shop-two --fields active"), ["active"]);
+  assert.equal(await rows("list-units shop --fields active"), ["active", "inactive"]);
+  assert.equal(await rows("list-unit-files shop-two plain --fields machine-name"), ["m1", "m1"]);
+  assert.equal(await rows("list-units shop-two shop-two-app --fields active"), ["active", "active"]);
+  assert.equal(await rows("list-units shop-two --fields unit"), ["shop-two.service", "shop-two-app.service"]);
+
+  const stays = [{ machine: m1 }, { machine: m1 }];
+  for (const unit of ["shop-two.service", "shop-two-app.service"])
+    cluster.routes.set(`GET /v1/units/${unit}/history`, () => ({ unit, stays }));
+  assert.equal(await rows("history shop-two --fields machine-name"), ["m1", "m1"]);
+});
+
+test("a project's own unit comes first in JSON", async () => {
+  for (const command of ["list-units", "list-unit-files", "history"])
+    assert.is(JSON.parse((await ctl(`${command} shop --json`)).stdout)[0].unit, "shop.service");
+});
+
 test.run();

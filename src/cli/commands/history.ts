@@ -3,6 +3,7 @@ import type { HistoryAnswer, HistoryEntryView } from "../../api/contract/unit.ts
 import { type Comparison, comparisonIn, revisionIn } from "../../features/rollouts/commands/revision.ts";
 import { formatMachine, nameColumn } from "../machines/names.ts";
 import { chooseColumns } from "../output/listing.ts";
+import { withoutRepeatedRows } from "../output/project-rows.ts";
 import { formatTable } from "../output/table.ts";
 import { printJson, printLines, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
@@ -34,16 +35,7 @@ const columns: Readonly<Record<string, Column>> = {
   why: ({ why, until }) => why ?? (until === null ? "current placement" : "-"),
 };
 
-function show(
-  answers: readonly HistoryAnswer[],
-  chosen: ReturnType<typeof chooseColumns<Column>>,
-  { full = false, legend }: HistoryOptions,
-): void {
-  const rows = answers.flatMap(({ unit, stays }) =>
-    stays.toReversed().map((entry) => chosen.map(({ text }) => text(entry, unit, full))),
-  );
-  const header = legend ? [chosen.map(({ name }) => name.toUpperCase())] : [];
-  printLines(formatTable([...header, ...rows]));
+function tellNotes(answers: readonly HistoryAnswer[]): void {
   for (const { unit, isGlobal, stays } of answers) {
     for (const { since, missingMs } of stays.toReversed())
       if (missingMs)
@@ -99,7 +91,15 @@ shown.`,
       const answers = await Promise.all(
         units.map(({ name }) => client.call("GET /v1/units/:name/history", { path: { name } })),
       );
-      if (options.json) printJson(answers);
-      else show(answers, chosen, options);
+      if (options.json) return printJson(answers);
+      const cells = answers.map(({ unit, stays }, index) => ({
+        unit: units[index],
+        rows: stays
+          .toReversed()
+          .map((stay) => chosen.map(({ text }) => text(stay, unit, options.full ?? false))),
+      }));
+      const header = options.legend ? [chosen.map(({ name }) => name.toUpperCase())] : [];
+      printLines(formatTable([...header, ...withoutRepeatedRows(cells, given)]));
+      tellNotes(answers);
     });
 }

@@ -9,7 +9,6 @@ import { systemClock } from "../../util/clock.ts";
 import { callMachine, formatId, formatMachine, nameColumn } from "../machines/names.ts";
 import { addListing, formatHash, type Listing } from "../output/listing.ts";
 import { describeReason } from "../units/failures.ts";
-import { namesProjectOf } from "../units/selection.ts";
 
 interface Row {
   readonly unit: UnitView;
@@ -43,7 +42,7 @@ const unitListing: Listing<Row> = {
   },
   isShown: ({ observed }) => observed !== undefined,
   unitOf: ({ unit }) => unit.name,
-  isOfProject: ({ unit }, name) => namesProjectOf(name, unit),
+  viewOf: ({ unit }) => unit,
   order: ({ unit, observed }) => `${unit.name} ${observed?.machine.id}`,
   toJson: ({ unit, observed }) => ({
     unit: unit.name,
@@ -115,7 +114,7 @@ const unitFileListing: Listing<UnitView> = {
   fields: "unit,hash,dstate,state,target",
   rows: async (client) => (await client.units()).units.filter((unit) => !unit.isDestroyed),
   unitOf: (unit) => unit.name,
-  isOfProject: (unit, name) => namesProjectOf(name, unit),
+  viewOf: (unit) => unit,
   order: (unit) => unit.name,
   toJson: (unit) => ({
     unit: unit.name,

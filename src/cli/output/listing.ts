@@ -1,10 +1,12 @@
 import type { Command } from "commander";
 import type { Client } from "../../api/client/client.ts";
+import type { UnitView } from "../../api/contract/unit.ts";
 import { isDerived } from "../../features/datasets/options/data.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { usageError } from "../exit.ts";
 import { openSession } from "../session.ts";
-import { matchesUnit } from "../units/selection.ts";
+import { matchesUnit, namesProjectOf } from "../units/selection.ts";
+import { withoutRepeatedRows } from "./project-rows.ts";
 import { formatTable } from "./table.ts";
 import { printJson, printLines, tell } from "./terminal.ts";
 
@@ -17,8 +19,8 @@ export interface Listing<Row> {
   rows(client: Client): Promise<Row[]>;
   /** The unit of a row. With it, the command accepts names of units. */
   unitOf?(row: Row): string;
-  /** Whether a name is that of the row's Compose project. */
-  isOfProject?(row: Row, name: string): boolean;
+  /** With it, the name of a Compose project selects all its units. */
+  viewOf?(row: Row): UnitView;
   /** Whether the table shows a row; by default it shows all. The notes always cover all rows. */
   isShown?(row: Row): boolean;
   /** The key by which rows are sorted. */
@@ -53,19 +55,29 @@ export function addListing<Row>(command: Command, listing: Listing<Row>): void {
       const options = self.opts<ListingOptions>();
       const chosen = chooseColumns(listing.columns, options.fields);
       const meant = choose(listing, await listing.rows((await openSession(self)).client), self.args);
-      meant.sort((a, b) => compare(listing.order(a), listing.order(b)));
+      meant.sort((a, b) => compare(sortKey(listing, a, self.args), sortKey(listing, b, self.args)));
       const rows = meant.filter((row) => listing.isShown?.(row) ?? true);
       expectRows(listing, rows, self.args);
       if (options.json) return printJson(rows.map(listing.toJson));
       const header = options.legend ? [chosen.map(({ name }) => name.toUpperCase())] : [];
-      const cells = rows.map((row) => chosen.map(({ text }) => text(row, options.full ?? false) || "-"));
-      printLines(formatTable([...header, ...cells]));
+      const cells = rows.map((row) => ({
+        unit: listing.viewOf?.(row),
+        rows: [chosen.map(({ text }) => text(row, options.full ?? false) || "-")],
+      }));
+      printLines(formatTable([...header, ...withoutRepeatedRows(cells, self.args)]));
       for (const note of listing.notes?.(meant) ?? []) tell(note);
     });
 }
 
-const matches = <Row>({ unitOf, isOfProject }: Listing<Row>, row: Row, pattern: string): boolean =>
-  (unitOf !== undefined && matchesUnit(pattern, unitOf(row))) || (isOfProject?.(row, pattern) ?? false);
+/** The own unit of a named project precedes its other units, whose names continue the project's. */
+function sortKey<Row>({ viewOf, order }: Listing<Row>, row: Row, given: readonly string[]): string {
+  const unit = viewOf?.(row);
+  return given.find((name) => unit?.name === `${name}.service` && namesProjectOf(name, unit)) ?? order(row);
+}
+
+const matches = <Row>({ unitOf, viewOf }: Listing<Row>, row: Row, pattern: string): boolean =>
+  (unitOf !== undefined && matchesUnit(pattern, unitOf(row))) ||
+  (viewOf !== undefined && namesProjectOf(pattern, viewOf(row)));
 
 function choose<Row>(listing: Listing<Row>, rows: Row[], patterns: readonly string[]): Row[] {
   const { unitOf } = listing;

@@ -2,6 +2,7 @@ import type { Command } from "commander";
 import { formatContents } from "../../../cli/commands/cat.ts";
 import { type HistoryOptions, shortTime } from "../../../cli/commands/history.ts";
 import { chooseColumns, formatHash } from "../../../cli/output/listing.ts";
+import { withoutRepeatedRows } from "../../../cli/output/project-rows.ts";
 import { formatTable } from "../../../cli/output/table.ts";
 import { printJson, printLines, show } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
@@ -51,11 +52,14 @@ export async function showContents(
     else for (const each of found) show(formatContents(each.unit, each));
   } else if (json) printJson(answers);
   else {
-    const rows = answers.flatMap(({ unit, revisions }) =>
-      revisions.toReversed().map((one) => chosen.map(({ text }) => text(one, unit, options.full ?? false))),
-    );
+    const cells = answers.map(({ unit, revisions }, index) => ({
+      unit: units[index],
+      rows: revisions
+        .toReversed()
+        .map((one) => chosen.map(({ text }) => text(one, unit, options.full ?? false))),
+    }));
     const header = options.legend ? [chosen.map(({ name }) => name.toUpperCase())] : [];
-    printLines(formatTable([...header, ...rows]));
+    printLines(formatTable([...header, ...withoutRepeatedRows(cells, given)]));
   }
 }
 
