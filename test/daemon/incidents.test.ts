@@ -63,7 +63,7 @@ for (const isLeaderStable of [true, false])
       /^failing over shop.service from machine m1 to machine m2: its machine was lost/,
     );
     assert.is(begun.details.length, 3);
-    assert.match(ended.message, /^shop was down for [\d.]+ s; it is healthy again$/);
+    assert.match(ended.message, /^shop was down for [\d.]+ s; it is running again$/);
     assert.equal(ended.incident, { ...begun.incident, isOver: true });
     assert.is(receiver.requests[0].authorization, "Bearer x");
   });
@@ -205,6 +205,15 @@ test("a member reports the loss of quorum, but not an election or its own start"
     await run(20);
   }
   assert.equal(kinds(), ["no-quorum firing", "no-quorum resolved"]);
+});
+
+test("a service that passes its health check is healthy again", async () => {
+  const cluster = await leading("m1", "m2");
+  await cluster.start({ "web.service": `${service}[X-Flotilla]\nHealthCheck=tcp:80\n` });
+  const notifier = await notifierOf(cluster);
+  cluster.cutOff("m1");
+  await notifier.run(60);
+  assert.match(received(/web/).at(-1).message, "it is healthy again");
 });
 
 test.run();

@@ -138,6 +138,16 @@ export function conclude(incident: Incident, occasion: Occasion): Notification[]
   }));
 }
 
+/** Only a health check shows that a service works. A project's own unit and its networks have none. */
+function describePresent(launched: readonly UnitView[]): string {
+  if (launched.length === 0) return "it has been stopped";
+  const services = launched.filter(
+    ({ type, compose, runsOnce }) => type === "service" && !runsOnce && (!compose || compose.service),
+  );
+  const isChecked = services.length > 0 && services.every(({ health }) => health?.status === "healthy");
+  return `it is ${isChecked ? "healthy" : "running"} again`;
+}
+
 function describeOutage(
   { name, since, events, firing }: Incident,
   downtimeMs: number,
@@ -145,7 +155,7 @@ function describeOutage(
 ): string {
   const hasReplicas = units.some((unit) => unit.isGlobal || (unit.replicaOf === name && !unit.replication));
   const downtime = `${name} ${hasReplicas ? "had replicas down" : "was down"} for ${spanWords(downtimeMs)}`;
-  const present = units.some(isLaunched) ? "it is healthy again" : "it has been stopped";
+  const present = describePresent(units.filter(isLaunched));
   const setAside = units.flatMap(({ name: unit, lostWrites = [] }) =>
     lostWrites.filter(({ at }) => Date.parse(at) >= since).map((lost) => ({ unit, lost })),
   );
