@@ -35,5 +35,14 @@ export const withSyncVolume = recorded(
 );
 export const clusters = [...releases, withSyncVolume];
 
+/** A scripted log of 0.8.0, with the entries of format 13 that its cluster lacks. It has no listings. */
+export const scripted080 = recorded(
+  "91beda8-scripted",
+  "0.8.0",
+  "f632f382-4816-4617-9e74-55c154ee9c23",
+  34,
+  2,
+);
+
 /** The releases of which this file was recorded. */
 export const releasesWith = (name: string) => releases.filter(({ path }) => existsSync(path(name)));

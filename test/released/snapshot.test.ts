@@ -15,7 +15,7 @@ import { silentLog } from "../../src/util/log.ts";
 import { until } from "../core/raft/loopback.ts";
 import { programArguments } from "../runner/compiled.ts";
 import { lacking } from "./lacking.ts";
-import { clusters, releasesWith } from "./release.ts";
+import { clusters, releasesWith, scripted080 } from "./release.ts";
 
 for (const { commit, version, index, term, path, listed, state } of clusters)
   test(`${commit}: snapshot show lists the contents of the cluster`, () => {
@@ -40,7 +40,7 @@ for (const { commit, version, index, term, path, listed, state } of clusters)
     assert.equal(idsOf(shown.machines), idsOf(listed("machines")));
   });
 
-for (const { commit, path, state } of clusters)
+for (const { commit, path, state } of [...clusters, scripted080])
   test(`${commit}: a restored cluster has everything, and waits for the machines`, async () => {
     const directory = mkdtempSync(join(tmpdir(), "flotilla-restored-"));
     // A cluster of one without its leader's work: so nobody goes to the machines.
@@ -58,6 +58,7 @@ for (const { commit, path, state } of clusters)
       rebootRound: _,
       rollouts: __,
       repairs: _repairs,
+      downSince: _downSince,
       lastAlertId: _lastAlertId,
       volumes: attached = [],
       replicaSets = [],
@@ -69,6 +70,7 @@ for (const { commit, path, state } of clusters)
     assert.is(now.rebootRound, null, "a rolling reboot of the old cluster does not continue");
     assert.equal(now.rollouts, [], "nor does a rollout");
     assert.equal(now.repairs, [], "nor does a repair");
+    assert.equal(now.downSince, [], "nor does an outage");
     assert.is(now.lastAlertId, null, "the new log numbers its events from 1");
     // The old cluster attached these volumes, so the new one must take them over.
     const foreign = attached.map(([name, { steps: _, ...volume }]) => [name, { ...volume, isOurs: false }]);
