@@ -7,7 +7,7 @@ import { dropInPath, notesSetup, pathsIn, whileWriting } from "../lease/drop-in.
 import { checkLoadedUnit } from "../lease/loaded-unit.ts";
 import type { MachineFile } from "../lease/machine-files.ts";
 import { delayClassIn, namesOf, unitFilePath } from "../lease/paths.ts";
-import type { JobResult, MachineLink } from "../machine/link.ts";
+import type { JobResult, MachineLink, UnitState } from "../machine/link.ts";
 import { unescapePath } from "../unit/name.ts";
 import { isTemplate, type ObservedUnits } from "./observed-units.ts";
 import { isGuarded, isOurs, isRunning, type Seen, type Step } from "./plan.ts";
@@ -92,13 +92,7 @@ export function createExecutor(
   return async function execute(unit: string, step: Step): Promise<void> {
     switch (step.do) {
       case "push":
-        await reloads.around(
-          () =>
-            pushFiles(link, unit, step, observed.of(unit).dropIn, (dropIn) =>
-              observed.note(unit, { dropIn }),
-            ),
-          () => isAsPushed(link, unit),
-        );
+        await install(link, observed, reloads, unit, step);
         await noteOlderSetup(link, unit, step.dropIn, observed.of(unit));
         // Reported now, and not only after the unit was stopped elsewhere.
         if (isGuarded({ dropIn: step.dropIn, gate: undefined })) await verifyShown(link, unit, step.dropIn);
@@ -143,6 +137,26 @@ export function createExecutor(
         return callbacks.renewGeneration(unit, step.generation, step.reason);
     }
   };
+}
+
+const withoutEnvironment = (dropIn = ""): string => dropIn.replace(/^Environment=.*\n/gm, "");
+
+/** Writes the files of a unit, and has systemd load them. */
+function install(
+  link: MachineLink,
+  observed: ObservedUnits,
+  reloads: Reloads,
+  unit: string,
+  pushed: Pushed,
+): Promise<void> {
+  const { text, dropIn } = observed.of(unit);
+  // A final run begins with such a change while its service is down, and each write takes three round trips.
+  if (text === pushed.text && withoutEnvironment(dropIn) === withoutEnvironment(pushed.dropIn))
+    return reloads.around(() => link.writeFiles([{ path: dropInPath(unit), text: pushed.dropIn }]));
+  return reloads.around(
+    () => pushFiles(link, unit, pushed, dropIn, (naming) => observed.note(unit, { dropIn: naming })),
+    () => isAsPushed(link, unit),
+  );
 }
 
 async function confirmStop(link: MachineLink, observed: ObservedUnits, unit: string): Promise<void> {
@@ -301,11 +315,18 @@ function createStop(
       if (observed.has(unit)) observed.note(unit, { started: NOT_STARTED });
     }
     expectDone("stop", unit, await link.stop(unit).catch(doneIfUnknown));
-    const [state] = await link.states([unit]);
-    if (state) observed.noteState(state);
+    const noteState = ([state]: readonly UnitState[]): UnitState | undefined => {
+      if (state) observed.noteState(state);
+      return state;
+    };
+    // systemd answers in order, so both questions share one round trip.
+    const [state, hasProcesses] = await Promise.all([
+      link.states([unit]).then(noteState),
+      link.hasProcesses(unit),
+    ]);
     if (state && isRunning(state))
       throw stepFailed(unit, "unit-not-stopped", `the unit is still ${state.active} after being stopped`);
-    if (await link.hasProcesses(unit))
+    if (hasProcesses)
       throw stepFailed(unit, "unit-not-stopped", "processes remain after the unit was stopped");
     if (observed.of(unit).isOutside) await expectGone(unit);
     if (notesSetup(observed.of(unit).dropIn) && !(await link.isGone(unit)))

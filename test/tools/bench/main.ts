@@ -14,6 +14,7 @@ import { changes } from "./changes.ts";
 import { compose } from "./compose.ts";
 import { copies, copiesParts } from "./copies.ts";
 import { dataset } from "./dataset.ts";
+import { distantMove } from "./distant-move.ts";
 import { drbdMemory } from "./drbd-memory.ts";
 import { election } from "./election.ts";
 import { type Figure, figureOf, formatFigures } from "./figure.ts";
@@ -80,6 +81,7 @@ const parts: Readonly<Record<string, Bench>> = {
   "dataset-1": dataset(1),
   "dataset-sizes": dataset(1, 10),
   "dataset-replication": replication,
+  "dataset-move": distantMove,
   "dataset-sync": syncVolume,
   "postgresql-alone": postgresqlAlone,
   blackouts,
