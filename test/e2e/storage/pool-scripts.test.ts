@@ -303,4 +303,86 @@ test("while runs fail, a full pool gets back the blocks that several snapshots s
   change(write("new", 30));
 });
 
+const machines = ["home", "standby"];
+const leaveFree = (machine, mib) =>
+  on(machine, `fallocate -l ${freeMib(machine) - mib}M $(mktemp -p ${POOL}); sync -f ${POOL}`);
+const versions = (machine) => on(machine, `cat ${COPIES}/[0-9]*/data/file`).split("\n");
+const isShortened = (machine) => attempt(machine, `test -L ${COPIES}/.shortened`).status === 0;
+
+function saveDaysAgo(days) {
+  change(`echo day-${days} >file`);
+  on("home", `date() { command date -d '${days} days ago' "$@"; }; export -f date; btrfs-copy.sh save`);
+}
+
+test("busy minutes do not displace the daily snapshots", () => {
+  for (const days of [3, 2, 1]) saveDaysAgo(days);
+  for (const machine of machines) leaveFree(machine, 100);
+  for (let round = 0; round < 6; round++) {
+    change(`${write("table", 12)}; echo busy >file`);
+    save();
+  }
+  for (const machine of machines) {
+    assert.equal(versions(machine).slice(0, 3), ["day-3", "day-2", "day-1"]);
+    assert.ok(freeMib(machine) > 35);
+  }
+  assert.ok(snapshots("standby").length >= 6, "no more is deleted than necessary");
+});
+
+test("only the old snapshots that hold a deleted file give way, and that is recorded", () => {
+  change(write("dump", 30));
+  for (const days of [5, 4]) saveDaysAgo(days);
+  change("rm dump");
+  for (const days of [3, 2, 1]) saveDaysAgo(days);
+  leaveFree("standby", 40);
+  saveDaysAgo(0);
+  assert.equal(versions("standby"), ["day-3", "day-2", "day-1", "day-0"]);
+  assert.equal(machines.map(isShortened), [false, true]);
+});
+
+/** Rewrites a table after a release, which leaves 15% of both pools free. Returns a function that runs a replication. */
+function migrate(releasedDaysAgo) {
+  change(write("table", 40));
+  saveDaysAgo(releasedDaysAgo);
+  const id = snapshots("home")[0].split("_")[4];
+  const replicate = () => on("home", `BACKUP_PINNED=${id} btrfs-copy.sh save`);
+  for (const machine of machines) leaveFree(machine, 80);
+  change(`${write("table", 40)}; echo migrated >file`);
+  for (let run = 0; run < 3; run++) replicate();
+  return replicate;
+}
+
+test("the last copy of a release's snapshot stays until the newest copy needs its space", () => {
+  const replicate = migrate(0);
+  assert.equal([versions("home")[0], versions("standby")[0]], ["migrated", "day-0"]);
+  change(write("more", 45));
+  replicate();
+  expectReplicated();
+  assert.is(versions("standby")[0], "migrated");
+});
+
+test("or until the service needs it", () => {
+  change(write("table", 40));
+  save();
+  const run = `BACKUP_PINNED=${snapshots("home")[0].split("_")[4]} btrfs-copy.sh save`;
+  on("standby", `directories.sh delete ${DATA} ${COPIES} 0`);
+  change(`${write("table", 40)}; echo migrated >file`);
+  leaveFree("home", 35);
+  on("home", `${run}; btrfs-copy.sh trim 15`);
+  assert.is(versions("home")[0], "kept");
+  change(write("more", 15));
+  on("home", run);
+  change(write("still-more", 35));
+});
+
+test("the snapshot of an old release does not keep a pool short of space", () => {
+  migrate(8);
+  assert.is(versions("standby")[0], "migrated");
+});
+
+test("a start with its data in place does not wait for a transfer", () => {
+  const restore = `RESTORE_REQUEST=${root}/request RESTORE_PROBLEM=${root}/problem timeout 20 btrfs-copy.sh restore`;
+  on("home", `ssh() { ${restore} >&2 </dev/null && command ssh "$@"; }; export -f ssh; btrfs-copy.sh save`);
+  expectReplicated();
+});
+
 test.run();

@@ -6,6 +6,7 @@ import type { Standby } from "../state/dataset.ts";
 import {
   AMPLE_PERCENT,
   bytesAbove,
+  CRITICAL_PERCENT,
   hasPooledService,
   isFailing,
   lacksRoom,
@@ -21,7 +22,7 @@ import {
 import { whyUnchecked } from "./replica-checks.ts";
 import { backupUnitOf, findStandby, isCurrent } from "./replication.ts";
 
-/** Deletes the oldest snapshots of a dataset on one machine, until `percent` of the pool is free. */
+/** Deletes the least valuable snapshots of a dataset on one machine, until `percent` of the pool is free. */
 export interface Trim {
   readonly directory: string;
   readonly percent: number;
@@ -48,8 +49,8 @@ export function decideTrims(now: Pools, machine: string): Trim[] {
     return bytes < Math.min(NEGLIGIBLE_BYTES, pool.sizeBytes / 100) ? [] : { directory, former, bytes };
   });
   candidates.sort((a, b) => b.bytes - a.bytes);
-  // The script deletes pinned snapshots only for the lower aim.
-  return [AMPLE_PERCENT, RESERVE_PERCENT]
+  // The script deletes pinned snapshots only for the lower aims, and recent ones only for the lowest.
+  return [AMPLE_PERCENT, RESERVE_PERCENT, CRITICAL_PERCENT]
     .filter((percent) => bytesAbove(pool, percent) < 0)
     .flatMap((percent) => candidates.map(({ directory, former }) => ({ directory, percent, former })));
 }

@@ -6,8 +6,10 @@ import { poolDirectory } from "../options/data.ts";
 import type { PoolReport, PoolSpace } from "../scripts/storage.ts";
 import { specOf } from "./spec.ts";
 
-// The thresholds are percentages of a pool that are free. scripts/btrfs-space.sh uses the first two as well.
+// The thresholds are percentages of a pool that are free. scripts/btrfs-space.sh uses the first three as well.
 
+/** Below this, a running service gets the space of the snapshots of recent releases. */
+export const CRITICAL_PERCENT = 10;
 /** Replicas leave this much to the services of their standby. */
 export const RESERVE_PERCENT = 15;
 /** Below this, old snapshots are deleted. */

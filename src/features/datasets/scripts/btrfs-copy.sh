@@ -42,9 +42,10 @@ need_btrfs() {
   has_btrfs=yes
 }
 
-list_names() { # oldest first
+list_names() { # [PINS]. Oldest first. This is the first request of a run, so the standby learns the pins before it makes room.
   local path
   need_btrfs
+  [ -z "${1:-}" ] || note_pins "$1"
   for path in "$copies"/[0-9]*; do echo "${path##*/}"; done
 }
 
@@ -81,7 +82,7 @@ receive() { # NAME [PARENT]. The status is 96 for a device file, 97 without room
   # Release 0.6.0 does not name the parent, which is one of the last two snapshots.
   parent=${2:-$(list_names | tail -n 2 | sed -n 1p)}
   [ -n "${is_restore:-}" ] || ! is_in_pool || gate=(admit "$parent")
-  make_room 20 "$parent"
+  make_room_for_stream "$parent"
   [ -z "${2:-}" ] || [ -d "$copies/$2/data" ] || return 98
   [ -z "${2:-}" ] || alias_parent "$2" "$alias"
   # In a system container, root may also inherit the capability. Earlier releases let devices through there, and those snapshots
@@ -107,7 +108,7 @@ receive() { # NAME [PARENT]. The status is 96 for a device file, 97 without room
 }
 
 finish() { # NAME [PINS]. A snapshot with its final name is complete, even after a power failure.
-  case ${2:-} in 0:) rm -f "$copies/pinned" ;; 0:*) echo "$2" >"$copies/pinned" ;; esac
+  note_pins "${2:-}"
   sync -f "$copies"
   mv -T "$copies/.$1" "$copies/$1"
   sync -f "$copies"
@@ -117,8 +118,6 @@ finish() { # NAME [PINS]. A snapshot with its final name is complete, even after
 forget() { # NAME. A snapshot that is being read stays until a later run.
   if flock -n "$copies/$1" mv -T "$copies/$1" "$copies/.$1"; then remove "$copies/.$1"; fi
 }
-
-is_pinned() { grep -qsF ":$(cut -d_ -f5 <<<"$1")" "$copies/pinned"; } # NAME. The cluster keeps it with a revision.
 
 # The pool also keeps the last snapshot of each recent minute, hour and day. Only periods that have a snapshot count, so neither an
 # idle week nor a wrong clock empties the history.
@@ -131,8 +130,9 @@ expired_names() {
 }
 
 prune() {
-  local name
-  for name in $(expired_names); do is_pinned "$name" || forget "$name"; done
+  local name pinned
+  pinned=$(pinned_names) || return
+  for name in $(expired_names); do [[ $pinned = *"$name"* ]] || forget "$name"; done
 }
 
 hold() { # NAME
@@ -171,9 +171,10 @@ skip_login_output() {
   cat
 }
 
+# TCP doubles its pauses, so after a blackout of 30 s a connection may be silent for as long again.
 set_ssh_options() {
   options=(
-    -F none -i "$BACKUP_KEY" -o BatchMode=yes -o ConnectTimeout=5 -o ServerAliveInterval=5 -o ServerAliveCountMax=2
+    -F none -i "$BACKUP_KEY" -o BatchMode=yes -o ConnectTimeout=5 -o ServerAliveInterval=5 -o ServerAliveCountMax=15
     -o HostKeyAlias=copy -o UserKnownHostsFile=none -o "KnownHostsCommand=/bin/echo copy $BACKUP_HOST_KEY"
   )
 }
@@ -187,9 +188,9 @@ at_keeper() { # FUNCTION ARGUMENT... Runs the function as root on the standby.
   local sudo="sudo -n" options
   set_ssh_options
   # The service is down, and this key exchange takes 0.2 s longer than the others. The leader's connections do not use it either.
-  [ "${BACKUP_STOPPED:-}" != yes ] || options+=(-o 'KexAlgorithms=-sntrup*')
-  # One login serves a whole run. A final run is not retried, so it avoids the kept login, which ends with a stop of this unit.
-  if [[ -n ${RUNTIME_DIRECTORY:-} && ${BACKUP_STOPPED:-} != yes && -S /run/$connection/ssh ]]; then
+  [ "${BACKUP_STOPPED:-}" != yes ] || options=(-o 'KexAlgorithms=-sntrup*' -o ServerAliveCountMax=2 "${options[@]}")
+  # One login serves a whole run.
+  if [[ -n ${RUNTIME_DIRECTORY:-} && -S /run/$connection/ssh ]]; then
     options+=(-S "/run/$connection/ssh")
   elif [ -n "${RUNTIME_DIRECTORY:-}" ]; then
     options+=(-o ControlMaster=auto -o ControlPersist=5 -S "$RUNTIME_DIRECTORY/ssh")
@@ -228,10 +229,10 @@ push() { # NAME [PARENT]
   # A stream that was refused must not load the standby in every run. The estimate ignores shared blocks, so the refusal expires.
   if is_recent "$refusal"; then at_keeper expect_room "$(estimate ".$1" "${2:-}")" </dev/null || return; fi
   [ -n "${2:-}" ] || find_devices "$copies/.$1" || return
-  send ".$1" "${2:-}" | at_keeper receive "$@" || status=$?
+  send_paced ".$1" "${2:-}" | at_keeper receive "$@" || status=$?
   if [ $status = 96 ] && find_devices "$copies/.$1"; then
     status=0
-    send ".$1" "${2:-}" | at_keeper receive "$@" || status=$?
+    send_paced ".$1" "${2:-}" | at_keeper receive "$@" || status=$?
   fi
   if [ $status = 97 ]; then echo "$1" >"$refusal"; elif [ -e "$refusal" ]; then rm "$refusal"; fi
   return $status
@@ -270,6 +271,7 @@ release_space() {
   local name retained
   for name in "$copies"/.[0-9]*; do remove "$name"; done
   make_room 20
+  make_room 10
   name=$(list_names | tail -n 1)
   [ -n "$name" ] && is_short_of 10 || return 0
   # Earlier snapshots remain if they share nearly all blocks with the last one, and du does not count shared blocks.
@@ -280,15 +282,17 @@ release_space() {
   fi
   ((retained > $(free_bytes))) || return 0
   echo "the pool of $HOSTNAME is nearly full: deleting its snapshots up to the last one, $name" >&2
-  for name in $(list_names); do forget "$name"; done
-  reclaim
+  give_up_snapshots 10 "$(list_names | sed 's/$/ shortened/')"
 }
 
 save() {
   local theirs serial stay name began paused
+  # A standby accepts only arguments that begin with a digit.
+  local pins=0:${BACKUP_PINNED:-}
   [ -z "${BACKUP_FREQUENT:-}" ] || { check_preconditions; : >"$BACKUP_LOCK.current"; }
   expect_no_link "$directory"
   need_btrfs
+  note_pins "$pins"
   need_subvolume
   refuse_mounts
   expect_paths_mounted
@@ -302,7 +306,7 @@ save() {
   await_start "$stay"
   began=${EPOCHREALTIME/./}
   keep_connection
-  theirs=$(at_keeper list_names)
+  list_over_kept_connection "$pins" || theirs=$(at_keeper list_names "$pins")
   serial=$({ list_names; echo "$theirs"; } | sort | tail -n 1 | cut -d_ -f1)
   printf -v name '%012d_%012d_%s_%.23sZ_%.8s_%s' $((10#0$serial + 1)) "$stay" "$BACKUP_COPY" "$(date -u +%FT%T.%N)" \
     "$(</proc/sys/kernel/random/uuid)" "${HOSTNAME//[^a-zA-Z0-9.-]/-}"
@@ -322,8 +326,6 @@ save() {
   omit_devices "$copies/.$name"
   holds_data "$copies/.$name/data" || fail backup-empty "$directory is empty"
   transfer push "$name" "$theirs"
-  # A standby accepts only arguments that begin with a digit.
-  local pins=0:${BACKUP_PINNED:-}
   at_keeper finish "$name" "$pins"
   trap - EXIT
   if [ "${BACKUP_STOPPED:-}" = yes ]; then
@@ -334,8 +336,13 @@ save() {
   # This machine prunes last, and both keep at least two snapshots, so they share a snapshot even if a run is interrupted.
   finish "$name" "$pins"
   # The service may need much room at once, so the snapshots that the standby also has are deleted early.
-  make_room 50 "$(comm -23 <(list_names) <(echo "$theirs"))"
-  make_room 20
+  if is_short_of 50; then
+    # The standby may have deleted some during the transfer.
+    theirs=$(at_keeper list_names) || theirs=
+    make_room 50 "$(comm -23 <(list_names) <(echo "$theirs"))"
+    make_room 20 "" "$theirs"
+    make_room 10
+  fi
   [ -z "$current" ] || record_current
   [ -z "${BACKUP_FREQUENT:-}" ] || echo "replicated snapshot $name in $(((${EPOCHREALTIME/./} - began) / 1000)) ms${paused:+; $paused}"
 }
@@ -413,6 +420,12 @@ case ${1:-} in
   serve | trim) "$@" ;;
   save | restore)
     if [ -n "$current" ] && confirm_current; then exit 0; fi
+    # Such a restore changes nothing, and the service must not wait for a transfer.
+    if [[ $1 = restore && ! -s $RESTORE_REQUEST ]] && holds_data "$directory"; then
+      RESTORE_REQUEST=/dev/null restore
+      exit
+    fi
+    watch_progress btrfs
     # A backup and a restore must not run at the same time.
     exec 9>>"$BACKUP_LOCK.btrfs"
     flock 9

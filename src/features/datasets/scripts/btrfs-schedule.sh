@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154,SC2034 # the variables are shared with btrfs-copy.sh and btrfs-unchanged.sh
-# The functions of btrfs-copy.sh that decide whether and when a run takes a snapshot.
+# The functions of btrfs-copy.sh that decide whether and when a run takes a snapshot, and how fast it sends it.
 
 # Other units make these checks in steps of their own, which would double the cost of a run without changes.
 check_preconditions() {
@@ -34,6 +34,14 @@ keep_connection() {
     echo "cannot keep a connection to the standby: this run logs in by itself" >&2
 }
 
+# A login takes about ten round trips. But a final run is not retried, so it uses the kept one only if that answers soon.
+list_over_kept_connection() { # PINS. Sets $theirs.
+  [ "${BACKUP_STOPPED:-}" = yes ] || return
+  [ -S "/run/$connection/ssh" ] && read -r -t 5 -d '' theirs < <(at_keeper list_names "$1" && printf '\0') && return
+  connection=flotilla-replication-none
+  return 1
+}
+
 # The first run of a placement may send all data, and would slow down the containers that are starting. Those that have started
 # may be writing already, so the wait is short.
 await_start() { # STAY
@@ -44,4 +52,18 @@ await_start() { # STAY
   units=$(systemctl show -P RequiredBy -P BoundBy -- "$BACKUP_TAG.service")
   # shellcheck disable=SC2086 # a list of names
   while [[ -n $units && $(systemctl list-jobs --no-legend -- $units) = *" start "* ]] && ((SECONDS < deadline)); do sleep 1; done
+}
+
+# pace BYTES_PER_SECOND copies its input. Each burst is short, so that other traffic does not queue behind it for long.
+pace() {
+  local report=16+0
+  while [[ $report = 16+0* ]]; do
+    sleep 0.1 >/dev/null &
+    { report=$(dd bs=$(($1 / 160)) count=16 iflag=fullblock 2>&1 >&3); } 3>&1 || return
+    wait $!
+  done
+}
+
+send_paced() { # NAME PARENT
+  if [[ -z ${BACKUP_RATE:-} || ${BACKUP_STOPPED:-} = yes ]]; then send "$@"; else send "$@" | pace "$BACKUP_RATE"; fi
 }

@@ -19,69 +19,112 @@ reclaim() { # btrfs frees the blocks of deleted snapshots in the background, and
   sync -f "$copies"
 }
 
-# A dataset must not lose its history for nothing when a neighbour fills the pool.
-is_history_negligible() {
-  local limit bytes measured=$copies/.free-when-measured
-  limit=$(share_bytes 1)
-  ((limit < 64 << 20)) || limit=$((64 << 20))
-  if is_recent "$measured" && bytes=$(($(<"$measured") - $(free_bytes))) && ((${bytes#-} < limit)); then return 0; fi
+note_pins() { # 0:ID:ID... A full pool must neither truncate the list nor fail the run that makes room.
+  local noted=0:
+  [ ! -e "$copies/pinned" ] || noted=$(<"$copies/pinned")
+  [[ $1 = 0:* && $1 != "$noted" ]] || return 0
+  { echo "$1" >"$copies/.pinned" && mv "$copies/.pinned" "$copies/pinned"; } || echo "warning: cannot record the pinned snapshots" >&2
+}
+
+pinned_names() { # [SINCE]
+  [ -e "$copies/pinned" ] || return 0
+  list_names | awk -F_ -v pins="$(<"$copies/pinned"):" -v since="${1:-}" 'index(pins, ":" $5 ":") && $4 >= since'
+}
+
+protected_pins() { # PERCENT of free space that is wanted
+  if (($1 > 20)); then
+    pinned_names
+  elif (($1 > 10)); then
+    pinned_names "$(date -u -d '7 days ago' +%FT%T)"
+  fi
+}
+
+negligible_bytes() {
+  local bytes
+  bytes=$(share_bytes 1)
+  echo $((bytes < 64 << 20 ? bytes : 64 << 20))
+}
+
+measure_history() { # NAME... Prints "NAME BYTES" for older snapshots, without the blocks of the named ones.
+  local bytes
   # The metadata of snapshots cannot be measured.
   bytes=$(btrfs filesystem df --raw "$copies" | sed -n 's/^Metadata.* used=//p' | sed 1q)
   ((bytes < $(share_bytes 10))) || return
-  bytes=$(measure_subvolumes "${copies%.copies}" | awk '$1 == "history" { sum += $2 } END { printf "%.0f", sum }') || return
-  ((bytes < limit)) || return
-  # In a full pool, the next run measures again.
-  free_bytes >"$measured" || rm -f "$measured"
+  measure_subvolumes "${copies%.copies}" "$@" | sed -nE 's|^history ([0-9]+) .*/([^/]+)/data$|\2 \1|p'
 }
 
-delete_until() { # PERCENT NAME... Each wait for free space takes a second or more, so the batches grow.
-  local percent=$1 batch=1 name
-  shift
-  while (($# > 0)) && is_short_of "$percent"; do
-    for name in "${@:1:batch}"; do
-      echo "less than $percent% of the pool of $HOSTNAME is free: deleting snapshot $name" >&2
-      forget "$name"
-      shift
-    done
-    reclaim
-    batch=$((batch * 2))
+describe_snapshots() { # SPARED_NAMES SIZES. Prints the input of choose_deletions.
+  local name role bytes pinned
+  pinned=$(pinned_names)
+  for name in $(list_names); do
+    role=ordinary bytes=0
+    [[ $pinned != *"$name"* ]] || role=pinned
+    [[ $1 != *"$name"* ]] || role=spared
+    [[ ! $2 =~ "$name "([0-9]+) ]] || bytes=${BASH_REMATCH[1]}
+    [ "$2" != unknown ] || bytes=unknown
+    echo "$name $role $bytes"
   done
 }
 
-expendable_names() { # PERCENT NAME... A full pool would stop the service, so pinned snapshots go too, but last.
-  local name pinned=()
-  for name in "${@:2}"; do
-    if is_pinned "$name"; then pinned+=("$name"); else echo "$name"; fi
-  done
-  (($1 > 20)) || echo "${pinned[@]}"
+give_up_snapshots() { # PERCENT CHOICE, as choose_deletions prints it
+  local name effect is_shortened=
+  while read -r name effect; do
+    echo "less than $1% of the pool of $HOSTNAME is free: deleting snapshot $name" >&2
+    forget "$name"
+    [[ $effect != shortened || -e $copies/$name ]] || is_shortened=yes
+  done <<<"$2"
+  reclaim
+  # The leader reads this. At 50%, the standby still has the snapshots.
+  [[ -z $is_shortened || $1 = 50 ]] || ln -sfn "$EPOCHSECONDS" "$copies/.shortened" || echo "warning: cannot record the deletion" >&2
 }
 
-# shellcheck disable=SC2086 # lists of names
-make_room() { # PERCENT [NAMES]. Deletes the oldest snapshots until so much is free, except for the newest and the named ones.
-  local name names='' batch limit
+# make_room PERCENT [SPARED_NAMES [UNPROTECTED_PINS]] deletes snapshots until so much is free, or the rest is not worth deleting.
+# It never deletes the newest.
+make_room() {
+  local name pins=() spared=${2:-} sizes='' choice change round=0 measured=$copies/.free-when-measured-$1
   is_short_of "$1" || return 0
-  for name in $(list_names | head -n -1); do [[ ${2:-} = *"$name"* ]] || names+=" $name"; done
-  for limit in 100 "$1"; do
-    batch=$(for name in $(expendable_names "$limit" $names); do [ ! -e "$copies/$name" ] || echo "$name"; done)
-    if [ -z "$batch" ] || ! is_short_of "$1" || is_history_negligible; then continue; fi
-    reclaim
-    delete_until "$1" $batch
+  if is_recent "$measured"; then
+    change=$(($(<"$measured") - $(free_bytes)))
+    ((${change#-} >= $(negligible_bytes))) || return 0
+  fi
+  for name in $(protected_pins "$1"); do [[ ${3:-} = *"$name"* ]] || pins+=("$name"); done
+  spared+=" ${pins[*]}"
+  [ -n "$(describe_snapshots "$spared" unknown | choose_deletions 1 0 1)" ] || return 0
+  reclaim
+  while is_short_of "$1"; do
+    [ "$sizes" = unknown ] || sizes=$(measure_history "${pins[@]}") || sizes=unknown
+    # Each round takes a second or more, so later ones delete several snapshots.
+    round=$((round + 1))
+    choice=$(describe_snapshots "$spared" "$sizes" |
+      choose_deletions $(($(share_bytes "$1") - $(free_bytes))) "$(negligible_bytes)" $((round > 3 ? round - 2 : 1)))
+    if [ -z "$choice" ]; then
+      # In a full pool, the next run measures again.
+      free_bytes >"$measured" || rm -f "$measured"
+      return 0
+    fi
+    give_up_snapshots "$1" "$choice"
+    # Those that remain are being read.
+    spared+=" $choice"
   done
 }
 
-# shellcheck disable=SC2046,SC2086 # lists of names
+make_room_for_stream() { # PARENT
+  is_short_of 20 || return 0
+  make_room 20 "$1"
+  make_room 5 "$1"
+}
+
 trim() { # PERCENT [NAME]. The leader names the last snapshot of a former replica, which may go as well.
-  local keep=1 names
+  local keep=1 path choice
   need_btrfs
-  if [ -z "${2:-}" ]; then
-    # A stream that is arriving may refer to any snapshot, and makes room by itself.
-    for names in "$copies"/.[0-9]*; do flock -n "$names" true || return 0; done
-    make_room "$1"
-  else
-    names=$(list_names)
-    # Otherwise the machine has become the standby again.
-    [ "${names##*$'\n'}" != "$2" ] || delete_until "$1" $(expendable_names "$1" $names)
-  fi
+  # A stream that is arriving may refer to any snapshot, and makes room by itself.
+  for path in "$copies"/.[0-9]*; do flock -n "$path" true || return 0; done
+  # Otherwise the machine has become the standby again.
+  [[ -z ${2:-} || $(list_names | tail -n 1) = "$2" ]] || return 0
+  make_room "$1"
+  [[ $(list_names | tail -n 1) = "${2:-none}" ]] && is_short_of "$1" || return 0
+  choice=$(comm -23 <(list_names) <(protected_pins "$1") | sed 's/$/ shortened/')
+  [ -z "$choice" ] || give_up_snapshots "$1" "$choice"
 }
 
 has_neighbour() { # Whether another service has its directories mounted from the pool.
@@ -116,6 +159,8 @@ admit() {
     blocks=$(($(spare_bytes) / 4 / size))
     if ((blocks <= 0)) && has_neighbour; then
       reclaim >&2
+      # The newest copy is worth more than the snapshot of a release.
+      (($(spare_bytes) >= 4 * size)) || make_room 16 "$1" "$(pinned_names)"
       (($(spare_bytes) >= 4 * size)) || refuse_replica $copied || return
     fi
     ((blocks >= 64)) || blocks=64
@@ -124,6 +169,6 @@ admit() {
     copied=$((copied + blocks * size))
     # Cached writes do not count as used.
     sync -f "$copies"
-    make_room 20 "$1"
+    make_room_for_stream "$1"
   done
 }

@@ -25,13 +25,14 @@ list_extents() { # KIND PATH GENERATION DEADLINE. Lists those that were written 
   timeout $(($4 - SECONDS + 1)) btrfs subvolume find-new "$2" "$3" || [ ! -e "$2" ]
 }
 
-list_dataset_extents() { # DIRECTORY
+list_dataset_extents() { # DIRECTORY [NAME...]
   local path snapshots=("$1".copies/[0-9]*/data) since=0 deadline=$((SECONDS + 20))
   ! is_subvolume "$1" || list_extents data "$1" 0 $deadline || return
   for path in "${snapshots[@]: -1}"; do list_extents latest "$path" 0 $deadline || return; done
   for path in "$1".before-* "$1.failed-restore"; do
     ! is_subvolume "$path" || list_extents set-aside "$path" 0 $deadline || return
   done
+  for path in "${@:2}"; do list_extents pinned "$1.copies/$path/data" 0 $deadline || return; done
   for path in "${snapshots[@]}"; do
     [ "$path" != "${snapshots[-1]}" ] || break
     list_extents history "$path" "${since:-0}" $deadline || return
@@ -42,9 +43,10 @@ list_dataset_extents() { # DIRECTORY
 # measure_subvolumes DIRECTORY prints "KIND BYTES UNSHARED PATH" for each subvolume, and fails if that takes too long. An extent
 # counts in the BYTES of the first subvolume that has it, including its overwritten parts, so the sizes add up to the space in use.
 # UNSHARED is the size of a full copy. du would count an extent once in each snapshot, and quotas would slow down every commit.
+# Further arguments name snapshots that are counted before the rest of the history.
 measure_subvolumes() {
-  list_dataset_extents "$1" | awk '
-    /^(data|latest|set-aside|history) \// { kind[++n] = $1; path[n] = substr($0, length($1) + 2) }
+  list_dataset_extents "$@" | awk '
+    /^(data|latest|set-aside|pinned|history) \// { kind[++n] = $1; path[n] = substr($0, length($1) + 2) }
     $1 == "inode" && $15 == "flags" && ($10 != 0 || $16 ~ /INLINE/) {
       extent = $10 != 0 ? $10 : $2 ":" $14
       if (!(extent in owner)) owner[extent] = n

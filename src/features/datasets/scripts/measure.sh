@@ -6,12 +6,23 @@
 #   measure.sh size DIRECTORY ROOM [OPTION...]   prints the bytes of the directory, or nothing if it fits or du is too slow
 #   measure.sh unarchived DIRECTORY              prints a WAL file that PostgreSQL fails to archive, or nothing
 #   measure.sh snapshots COPIES                  prints the names of the complete btrfs snapshots, oldest first
+#   measure.sh histories POOL                    prints for each dataset its directory, when its history was shortened, and its snapshots' IDs
+#   measure.sh progress UNIT                     prints the status that progress.sh has reported
 set -euo pipefail
 shopt -s nullglob
 
 case $1 in
   runs) journalctl --quiet --boot --unit="$2" --lines=300 --output=json --output-fields=MESSAGE,JOB_TYPE,JOB_RESULT ;;
   snapshots) for path in "$2"/[0-9]*/data; do path=${path%/data} && echo "${path##*/}"; done ;;
+  progress) systemctl show -P StatusText -- "$2" ;;
+  histories)
+    # A pool that is unmounted or unreadable must not pass for deleted snapshots.
+    mountpoint "$2" >&2
+    find "$2" -maxdepth 2 -ignore_readdir_race -path '*.copies/*' -printf '%h\t%f\t%l\n' | awk -F'\t' '
+      $2 == ".shortened" { shortened[$1] = $3 }
+      { split($2, fields, "_"); ids[$1] = ids[$1] " " fields[5] }
+      END { for (path in ids) print substr(path, 1, length(path) - length(".copies")), (path in shortened ? shortened[path] : 0) ids[path] }'
+    ;;
   room)
     # A btrfs replica shares its blocks with the restored directory.
     for _ in "$2".copies/*; do exit; done

@@ -27,6 +27,12 @@ check_path() {
   if has_data "$1" && is_newest "$1"; then former=$1; fi
 }
 
+# An original that returned after a power cut would be imported again into a directory that the service has emptied.
+retire() {
+  set_aside "$1"
+  sync -d "${1%/*}/"
+}
+
 # A copy appears under its final name only when it is complete. mount_path then sets the original aside.
 import_path() {
   source=$outgrown$1
@@ -119,8 +125,9 @@ import_paths() {
     read_placement "$former"
     [ ! -e "$marker" ] || printf 'ran %s\n%s\n' "$placement" "$placement" | dd of="$dataset.flotilla-stay" conv=excl,fsync status=none
   fi
+  [ -z "$former" ] || watch_progress cp
   each_path import_path
-  [ -z "$outgrown" ] || set_aside "$outgrown"
+  [ -z "$outgrown" ] || retire "$outgrown"
 }
 
 mount_path() {
@@ -134,7 +141,7 @@ mount_path() {
     elif [ -n "$user" ] && group=$(id -g -- "$user" 2>/dev/null); then chown "$user:$group" "$dataset$1"
     fi
   fi
-  ! has_data "$1" || set_aside "$1"
+  ! has_data "$1" || retire "$1"
   rm -f "$1.flotilla-stay"
   # The mirrors of the former layouts are only caches.
   for old in "$1" "$1.dataset"; do [ "$old" = "$dataset" ] || [ -d "$old.flotilla-snapshot/atomic" ] || rm -rf "$old.flotilla-snapshot"; done

@@ -63,6 +63,7 @@ resume() {
   thawed=''
   for group in $frozen; do ! grep -qsx 0 "$group/cgroup.freeze" || thawed=yes; done
   for group in $frozen; do [ ! -d "$group" ] || echo 0 >"$group/cgroup.freeze"; done
+  frozen=''
   exec 6>&-
   [ -z "$thawed" ] || fail backup-no-pause "the service restarted, or the pause exceeded 60 s: large files that change belong in the pool"
   echo "paused $BACKUP_TAG for $((($(date +%s%N) - paused_at) / 1000000)) ms"

@@ -4,7 +4,18 @@ import { dataKinds } from "../options/kinds.ts";
 
 const kindScripts = [...dataKinds.values()].flatMap(({ scripts }) => scripts);
 const restic = ["restic", "history"];
-const save = [...restic, "replica", "locks", "marker", "layout", "pause", "snapshot", "mirror", "save"];
+const save = [
+  ...restic,
+  "replica",
+  "locks",
+  "marker",
+  "layout",
+  "pause",
+  "snapshot",
+  "mirror",
+  "progress",
+  "save",
+];
 const store = [
   ...restic,
   "replica",
@@ -15,7 +26,7 @@ const store = [
   "store",
   ...new Set(kindScripts),
 ];
-const restore = [...restic, "replica", "marker", "layout", "mount", "restore"];
+const restore = [...restic, "replica", "marker", "layout", "progress", "mount", "restore"];
 
 /** The scripts of each program, besides common.sh, durable.sh and those of the kind. */
 export const programs = new Map(
@@ -24,7 +35,7 @@ export const programs = new Map(
     restore,
     archive: [...save, "archive"],
     "restore-archive": [...restore, "restore-archive"],
-    mount: ["marker", "layout", "mount"],
+    mount: ["marker", "layout", "progress", "mount"],
     "restore-dump": [...restic, "ownership", "restore-dump"],
     "postgresql-start": ["ownership", "postgresql-start"],
     "mariadb-start": ["ownership", "mariadb-start"],
@@ -91,6 +102,6 @@ const joinScripts = (...names: string[]): string => names.map((name) => scriptOf
 export const btrfsScript = (): string =>
   shellScript("features/datasets/scripts/btrfs-copy.sh", {
     UNCHANGED: joinScripts("btrfs-unchanged"),
-    SHARED_FUNCTIONS: joinScripts("btrfs-subvolumes", "btrfs-space"),
-    FUNCTIONS: joinScripts("marker", "layout", "pause", "btrfs-files", "btrfs-schedule"),
+    SHARED_FUNCTIONS: joinScripts("btrfs-subvolumes", "btrfs-thinning", "btrfs-space"),
+    FUNCTIONS: joinScripts("marker", "layout", "pause", "progress", "btrfs-files", "btrfs-schedule"),
   });

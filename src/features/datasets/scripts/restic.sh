@@ -16,6 +16,9 @@ use_restic() {
   eval "${BACKUP_RESTIC:-}"
 }
 
+# TCP doubles its pauses, so after a blackout of 30 s a connection may be silent for as long again. A stopped or frozen service cannot wait.
+keepalive_count() { if [ "${BACKUP_STOPPED:-}" = yes ] || [ "${BACKUP_KIND:-}" = freeze ]; then echo 2; else echo 15; fi; }
+
 # restic never reconnects, but from 0.17 on it retries for 15 minutes, in which no other run can begin. This replaces the SSH command
 # in the unit's definition with one that ends restic, unless restic has closed the connection itself. It also skips the output of
 # the standby's login shell: SFTP begins with a NUL byte.
@@ -24,7 +27,8 @@ watch_connection() {
   BACKUP_TRANSPORT='exec 3<&0; ssh "$@" | { read -r -d "" _ && printf "\000" && cat || exit; timeout 2 cat <&3 >/dev/null && exit;
     echo "backup-disconnected: the connection to the standby was lost" >&2; sleep 1; kill -KILL $PPID; }'
   BACKUP_RESTIC=$(printf '%s\n' "${BACKUP_RESTIC:-}" |
-    sed -E "s/sftp.command=(ssh|bash -c '[^']*' bash) -F none/sftp.command=bash -c 'eval \\\\\$BACKUP_TRANSPORT' bash -F none/")
+    sed -E "s/sftp.command=(ssh|bash -c '[^']*' bash) -F none/sftp.command=bash -c 'eval \\\\\$BACKUP_TRANSPORT' bash -F none/
+      s/ServerAliveCountMax=2 /ServerAliveCountMax=$(keepalive_count) /")
   export BACKUP_TRANSPORT BACKUP_RESTIC
 }
 

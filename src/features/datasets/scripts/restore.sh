@@ -18,6 +18,7 @@ restore() {
     # BACKUP_COPY is set but empty until the cluster has chosen a standby.
     if [ -z "${BACKUP_COPY-unset}" ]; then echo "no standby has a replica yet: skipping the restore"; return; fi
   fi
+  watch_progress restic
   mkdir -p "${request%/*}"
   (umask 077; : >"$request.log")
   # sh has no pipefail, and `||` would turn -e off inside the function.

@@ -52,7 +52,7 @@ on_standby() {
   [ -n "${BACKUP_RESTRICTED:-}" ] && [ -n "${BACKUP_HOST:-}" ] || return 0
   # shellcheck disable=SC2086 # $BACKUP_HOST is "-p PORT USER@ADDRESS"
   output=$(ssh -n -F none -i "$BACKUP_FILES/replication.key" -o BatchMode=yes -o HostKeyAlias=copy -o UserKnownHostsFile=none \
-    -o "KnownHostsCommand=/bin/echo copy $BACKUP_HOST_KEY" -o ConnectTimeout=5 -o ServerAliveInterval=5 -o ServerAliveCountMax=2 \
+    -o "KnownHostsCommand=/bin/echo copy $BACKUP_HOST_KEY" -o ConnectTimeout=5 -o ServerAliveInterval=5 -o "ServerAliveCountMax=$(keepalive_count)" \
     $BACKUP_HOST restic "$@" 2>&1) && return
   case $output in
     *'this key only replicates'*) echo "warning: the standby cannot sync the replica: upgrade the cluster with flotillactl bootstrap" >&2 ;;
@@ -92,6 +92,10 @@ discard() {
 call_restic() {
   source=$1 tags=$2
   shift 2
+  # A service that is stopped, paused or frozen waits for this upload.
+  if [ -n "${BACKUP_RATE:-}" ] && [ "${BACKUP_STOPPED:-}" != yes ] && [ -z "${frozen:-}" ] && [ "$BACKUP_KIND" != freeze ]; then
+    set -- "$@" --limit-upload=$((BACKUP_RATE / 1024))
+  fi
   while IFS= read -r path; do set -- "$@" "$path"; done <<END
 $(data_paths)
 END
@@ -152,8 +156,12 @@ choose_timeline() {
 
 expiring_tags() { grep -s . "$BACKUP_LOCK.expiring" || echo "$BACKUP_TAG"; }
 
+# restic writes all data to a temporary file before it uploads them.
+watch_upload() { if [ -n "${BACKUP_HOST:-}" ]; then watch_progress ssh; else watch_progress restic 2; fi; }
+
 # save [--exclude=PATTERN...]
 save() {
+  watch_upload
   use_restic
   prepare_locks
   expect_no_link "$BACKUP_DIRECTORY"
@@ -208,6 +216,9 @@ unpinned() {
 
 # expire MINUTES POLICY... forgets old snapshots, and prunes every MINUTES. It is skipped while a snapshot is being read.
 expire() {
+  # The service is down until this run ends.
+  [ "${BACKUP_STOPPED:-}" != yes ] || return 0
+  watch_upload
   use_restic
   prepare_locks
   exec 9>>"$BACKUP_LOCK"

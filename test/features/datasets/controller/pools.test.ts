@@ -100,6 +100,13 @@ test("a former replica stays unless the new standby really has a snapshot", asyn
   assert.equal([standby(), disks.m2.latest], ["m3", 300]);
 });
 
+test("the service's own machine keeps its latest snapshot, on which the next transfer builds", async () => {
+  const { disks, run } = await pools();
+  Object.assign(disks.m1, { latest: 100, history: 50, other: 500 });
+  await run(1);
+  assert.equal([disks.m1.history, disks.m1.latest], [0, 100]);
+});
+
 test("a machine without services keeps everything", async () => {
   const { disks, run, standby, obstacle, requests, key, outcome } = await pools();
   await outcome(requests.destroy(["git.service"], key()));
