@@ -191,6 +191,10 @@ const schema = z
     packages,
     pool: poolSettings.optional(),
     pool_interval: poolInterval.optional(),
+    transfer_rate: z
+      .string()
+      .regex(/^([1-9]\d{0,3}Mbit|unlimited)$/, 'must be "1Mbit" to "9999Mbit", or "unlimited"')
+      .optional(),
     private_network: z.boolean().optional(),
     storage: z.enum(storageMethods).optional(),
     pull_policy: z.enum(pullPolicies).optional(),

@@ -4,6 +4,7 @@ import { readDefaultStorage } from "../features/containers/commands/default-stor
 import { readPullPolicy } from "../features/containers/commands/pull-policy.ts";
 import { DEFAULT_PULL_POLICY } from "../features/containers/state.ts";
 import { readPoolInterval } from "../features/datasets/commands/pool-interval.ts";
+import { readTransferRate } from "../features/datasets/commands/transfer-rate.ts";
 import { clientOf } from "./authority.ts";
 import { isOtherFence, readDevice } from "./cluster-file.ts";
 import {
@@ -73,6 +74,8 @@ export async function dryRunCluster(
     report.changed("cluster", describeDefault("storage", file.storage));
   if (file.pool_interval && file.pool_interval !== view.poolInterval)
     report.changed("cluster", describeDefault("pool_interval", file.pool_interval));
+  if (file.transfer_rate && file.transfer_rate !== (view.transferRate ?? "unlimited"))
+    report.changed("cluster", describeDefault("transfer_rate", file.transfer_rate));
   return view.machines;
 }
 
@@ -93,6 +96,7 @@ async function askCluster(run: Run, { members, credentials }: Assembling): Promi
         lease,
         storage: run.file.storage && (await readDefaultStorage(client)),
         poolInterval: run.file.pool_interval && (await readPoolInterval(client)),
+        transferRate: run.file.transfer_rate && (await readTransferRate(client)),
         pullPolicy: run.file.pull_policy && (await readPullPolicy(client)),
       };
     } catch {

@@ -11,6 +11,7 @@ import { readDefaultStorage } from "../features/containers/commands/default-stor
 import { readPullPolicy } from "../features/containers/commands/pull-policy.ts";
 import type { PullPolicy, StorageMethod } from "../features/containers/state.ts";
 import { readPoolInterval } from "../features/datasets/commands/pool-interval.ts";
+import { readTransferRate, writeTransferRate } from "../features/datasets/commands/transfer-rate.ts";
 import { sleep } from "../util/clock.ts";
 import { type ClusterFile, readDevice } from "./cluster-file.ts";
 import { forEachMachine, type Run, withoutFailed } from "./run.ts";
@@ -23,6 +24,7 @@ export interface ClusterView {
   readonly machines: readonly MachineView[];
   readonly lease: LeaseAnswer;
   readonly storage?: StorageMethod | undefined;
+  readonly transferRate?: string | undefined;
   readonly poolInterval?: string | undefined;
   readonly pullPolicy?: PullPolicy | undefined;
 }
@@ -148,6 +150,10 @@ export async function enrolMachines(run: Run, client: Client, sites: readonly Si
     read: () => readPoolInterval(client),
     write: (seconds) =>
       client.call("POST /v1/pool-interval", { body: { intervalMs: Number.parseInt(seconds, 10) * 1000 } }),
+  });
+  await setDefault(run, "transfer_rate", run.file.transfer_rate, {
+    read: () => readTransferRate(client),
+    write: (rate) => writeTransferRate(client, rate),
   });
   const seen = sites.map(({ machine, facts }) => ({ id: facts.machineId, address: machine.address }));
   const view = { machines, members: (await client.call("GET /v1/members")).members };

@@ -16,6 +16,10 @@ name = "harbour"
 # service adopts it with its next change. Default: every minute, whether or not the data have changed.
 # pool_interval = "10s"
 
+# The bandwidth of each replication or backup of a running service with Data=. On a slow link, half of its speed leaves room for the
+# services' own traffic. To remove a limit, write "unlimited", which is the default.
+# transfer_rate = "10Mbit"
+
 # true: only these machines can read or send traffic on their network, so DataStandby=sync does not use WireGuard.
 # private_network = false
 

@@ -70,6 +70,8 @@ export const introducedIn = {
   "unfinished-rollbacks": 13,
   "supplied-compose-script": 13,
   "shortened-delay": 14,
+  "transfer-rate": 14,
+  "snapshot-deletions": 14,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

@@ -140,6 +140,12 @@ export function* eventLog(state) {
     const { number } = state.newestData.get(unit).copy;
     yield { kind: "replica-checked", unit, number, bootId: boot("c").bootId, damage: "a file is corrupt" };
   }
+  if (state.format >= 14) {
+    const snapshot = { id: "abcd", time: "2026-01-01T00:00:00.000Z", by, machines: ["c"] };
+    yield { kind: "restore-points", datasets: [{ service: unit, snapshot, units: [], isKept: false }] };
+    yield { kind: "pin-deleted", unit, machine: "c", id: snapshot.id };
+    yield { kind: "history-shortened", unit, machine: "c" };
+  }
 
   yield release(by, { kind: "new-boot", now: "3" });
   yield place(by, "c");

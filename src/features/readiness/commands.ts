@@ -15,7 +15,7 @@ import {
   shortUnitName,
 } from "../../cli/units/selection.ts";
 import { basisOf, wasMovedManually } from "../../compat/commands/earlier-sentences.ts";
-import { formatTimeSpan } from "../../core/unit/values.ts";
+import { formatSize, formatTimeSpan } from "../../core/unit/values.ts";
 import { describeError } from "../../util/error.ts";
 import { isProject, otherMembersOf } from "../containers/commands/compose-project.ts";
 import { inTermsOf, withComposeKeys } from "../containers/decisions/compose/hints.ts";
@@ -441,6 +441,10 @@ function explainDetails(answer: WhyAnswer, journal: readonly string[], nowMs: nu
   const { unit } = answer;
   return [
     ...explainProblems(unit, journal),
+    ...(answer.transfers ?? []).map(
+      ({ by, bytes }) =>
+        `In progress: ${by}${bytes === null ? "" : `, which has copied ${formatSize(bytes)}`}.`,
+    ),
     ...(unit.isTemplate || unit.isDestroyed
       ? []
       : [...explainPlacement(answer), ...explainOtherMachines(answer).map((line) => inTermsOf(unit, line))]),

@@ -48,6 +48,7 @@ import { type DataLoss, dataLossesOf, isAcceptableLoss } from "../datasets/decis
 import { whyNoRoom } from "../datasets/decisions/pool-space.ts";
 import { whyUnchecked } from "../datasets/decisions/replica-checks.ts";
 import { isInSync } from "../datasets/decisions/replica-set.ts";
+import { transferView, viewTransfers } from "../datasets/routes/transfers.ts";
 import { replicaSetOf } from "../replica-sets/decisions/hooks.ts";
 import { machineWarnings } from "../sync-volumes/decisions/status.ts";
 import { inspectTargets, type TargetInspections } from "./controller.ts";
@@ -60,6 +61,10 @@ export const whyAnswer = z.strictObject({
     .string()
     .optional()
     .describe("why the unit's machine cannot be used although it responds"),
+  transfers: z
+    .array(transferView)
+    .optional()
+    .describe("the replications, backups and restores in progress in its group"),
   group: z.array(unitName).describe("the units that must run on the same machine, including this unit"),
   stays: z.array(historyEntryView).describe("the last two placements, oldest first"),
   others: z
@@ -82,6 +87,7 @@ const whyRoutes = [
       const { view } = leading.leader;
       const unit = viewUnit(leading.leader, name);
       if (!unit) throw new FlotillaError("unit-not-found", `no such unit: ${name}`);
+      const transfers = await viewTransfers(leading.leader, name);
       const machines = [...view.state.machines.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
       const others = unit.isTemplate ? [] : machines.filter(({ id }) => !isOn(view, name, id));
       const home = view.state.machines.get(unit.machine?.id ?? "");
@@ -90,6 +96,7 @@ const whyRoutes = [
         ...revisionOf(leading),
         unit,
         ...(machineProblem ? { machineProblem } : {}),
+        ...(transfers.length > 0 && { transfers }),
         group: [...view.catalog.group(name)],
         stays: viewHistory(view.state, name).slice(-PLACEMENTS),
         others: others.map((machine) => ({

@@ -79,6 +79,8 @@ admin    POST   /v1/datasets/:name/delete-directory
 admin    DELETE /v1/datasets/:name
 read     GET    /v1/pool-interval
 admin    POST   /v1/pool-interval
+read     GET    /v1/transfer-rate
+admin    POST   /v1/transfer-rate
 operate  POST   /v1/replica-sets/:name/switchover
 read     GET    /v1/members
 admin    POST   /v1/members

@@ -3,10 +3,12 @@ import type { ControllerHooks } from "../../../core/leader/hooks.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import { agreeOn, createQueue } from "../../../core/leader/queue.ts";
 import { createRecoveryController, type RecoveryController } from "../../../core/leader/recovery.ts";
+import { isRunning } from "../../../core/reconcile/plan.ts";
 import { decideDataReturn } from "../decisions/placement.ts";
 import { type Cleanup, decideCleanup, decideDataset, decideFirstRun } from "../decisions/replication.ts";
 import { pinHoldersOf } from "../state/pins.ts";
 import { followBackups } from "./backups.ts";
+import { followDeletions } from "./deletions.ts";
 import { linkTo } from "./link.ts";
 import { followLostWrites } from "./lost-writes.ts";
 import { secureData } from "./moves.ts";
@@ -21,6 +23,7 @@ import { followWalArchives } from "./wal-archives.ts";
 function createDatasets(context: LeaderContext): Grants {
   const { state, catalog } = context.view;
   const grants = installGrants(context);
+  const deletions = followDeletions(context);
   /** Machines that were given keys. Any change of a unit may revoke these. */
   const standbys = new Set<string>();
   const queues = [
@@ -31,7 +34,12 @@ function createDatasets(context: LeaderContext): Grants {
     createQueue<string>(context, {
       decide: (unit) => decideFirstRun(context.situation(), unit),
       // decideDataset reports a failed run.
-      perform: async (_, by) => void (await linkTo(context, context.view.homeOf(by) ?? "").start(by)),
+      perform: async (_, by) => {
+        const machine = context.view.homeOf(by) ?? "";
+        const link = linkTo(context, machine);
+        const active = context.controllers.get(machine)?.units?.of(by).active;
+        await (isRunning({ active }) ? link.restart(by) : link.start(by));
+      },
     }),
     // A deletion can take minutes, and must not delay an alert.
     createQueue<Cleanup>(context, {
@@ -49,7 +57,9 @@ function createDatasets(context: LeaderContext): Grants {
       for (const { keys, copy } of state.newestData.values()) if (keys && copy) standbys.add(copy.machine);
       for (const unit of state.pinnedSnapshots.keys())
         for (const machine of pinHoldersOf(state, unit)) standbys.add(machine);
-      grants.look([...standbys, ...names.filter((name) => state.machines.has(name))]);
+      const machines = names.filter((name) => state.machines.has(name));
+      grants.look([...standbys, ...machines]);
+      deletions.look(machines);
       if (state.newestData.size === 0) return;
       const units = names.some((name) => state.machines.has(name))
         ? [...state.newestData.keys()]
@@ -61,7 +71,7 @@ function createDatasets(context: LeaderContext): Grants {
       return grants.grantTemporarily(unit, machine, ms);
     },
     end: () => {
-      for (const queue of [...queues, grants]) queue.end();
+      for (const queue of [...queues, grants, deletions]) queue.end();
     },
   };
 }

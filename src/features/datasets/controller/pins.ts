@@ -1,9 +1,12 @@
+import { callByAddress } from "../../../core/cluster/machine-names.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { View } from "../../../core/schedule/view.ts";
+import { formatSize } from "../../../core/unit/values.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
+import { bytesAbove, pooledDirectoryOf, poolOf, RESERVE_PERCENT } from "../decisions/pool-space.ts";
 import { chooseSnapshot } from "../decisions/restore.ts";
-import { backupRolesOf, backupUnitsInGroup, snapshotSpecOf } from "../decisions/spec.ts";
+import { backupRolesOf, backupUnitsInGroup, snapshotSpecOf, specOf } from "../decisions/spec.ts";
 import { archivedBy } from "../options/data.ts";
 import { type BackupOperation, type FormerStandby, snapshotsIn } from "../scripts/backup-commands.ts";
 import { type PinnedSnapshot, pinsOf } from "../state/pins.ts";
@@ -90,4 +93,31 @@ export function routeTo(view: View, by: string, holder: MachineRecord): FormerSt
   if (holder.id === view.homeOf(by)) return { host: "", hostKey: "" };
   if (holder.id === view.state.newestData.get(backupRolesOf(view, by).unit)?.copy?.machine) return undefined;
   return { host: `-p ${holder.port} ${holder.user}@${holder.address}`, hostKey: holder.hostKey };
+}
+
+/** Warns if a migration that rewrites all data would displace the snapshot that could undo it. */
+export async function checkRoomForRewrite(
+  context: LeaderContext,
+  service: string,
+): Promise<string | undefined> {
+  const { view, controllers } = context;
+  const directory = pooledDirectoryOf(view, service);
+  const { machine: home = "", copy } = view.state.newestData.get(service) ?? {};
+  if (!directory || !copy || specOf(view.catalog, service).standbyRepository) return undefined;
+  const [tightest] = [home, copy.machine]
+    .flatMap((id) => {
+      const [machine, pool] = [view.state.machines.get(id), poolOf(context.situation(), id)];
+      return machine && pool ? { machine, pool, spareBytes: bytesAbove(pool, RESERVE_PERCENT) } : [];
+    })
+    .sort((a, b) => a.spareBytes - b.spareBytes);
+  if (!tightest) return undefined;
+  const { machine, pool, spareBytes } = tightest;
+  // Measuring takes time, and the data are no larger than all contents of the pool.
+  if (spareBytes >= pool.sizeBytes - pool.freeBytes) return undefined;
+  const usage = (await controllers.get(home)?.link?.measurePool([directory]))?.get(directory);
+  if (usage && usage.copyBytes <= spareBytes) return undefined;
+  return (
+    `the pool of ${callByAddress(machine)} has ${formatSize(pool.freeBytes)} free, so a migration that rewrites the data of ` +
+    `${service}${usage ? ` (${formatSize(usage.copyBytes)})` : ""} may delete the snapshot for its rollback; enlarge the pool`
+  );
 }

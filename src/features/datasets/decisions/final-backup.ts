@@ -9,6 +9,7 @@ import type { Verdict } from "../../../core/leader/queue.ts";
 import type { UnitState } from "../../../core/machine/link.ts";
 import { isRunning, type Seen } from "../../../core/reconcile/plan.ts";
 import type { View } from "../../../core/schedule/view.ts";
+import { isDerived } from "../options/data.ts";
 import { isLossAccepted } from "../state/dataset.ts";
 import { backupUnitsInGroup, isRestored, specOf } from "./spec.ts";
 
@@ -126,6 +127,9 @@ export function decideFinalBackup(
   const problem = seen?.unitProblem(unit);
   if (problem !== undefined) return { ...cancelDeparture(view, placement, problem), holdMs: REFUSING_MS_MAX };
   const holdMs = finalLimitMs(view, unit);
+  // A derived unit times out by itself when it stops making progress.
+  if (holdMs === STOPPED_MS_MAX && isDerived(unit) && seen?.units?.of(unit).active === "activating")
+    return {};
   const reason = `${unit} did not finish the final snapshot of ${last.of} within ${Math.round(holdMs / 1_000)} s`;
   return { ...cancelDeparture(view, placement, reason), holdMs };
 }

@@ -198,7 +198,7 @@ function nextStandby(now: Pools, unit: string, { machine, copy, fallback }: Newe
   );
 }
 
-/** No failover is possible until a new standby has a replica. The task is the backup unit to start. */
+/** No failover is possible until a new standby has a replica. The task is the backup unit to start anew. */
 export function decideFirstRun({ view, machines }: Situation, unit: string): Verdict<string> {
   const dataset = view.state.newestData.get(unit);
   const backup = view.state.backups.get(unit);
@@ -208,10 +208,16 @@ export function decideFirstRun({ view, machines }: Situation, unit: string): Ver
   if (by === undefined || view.homeOf(by) !== dataset.machine || observed?.of(unit).active !== "active")
     return {};
   const { active, state } = observed.of(by);
+  if (isRunning({ active })) {
+    // A run to the former standby may take hours, or wait for a machine that is gone.
+    const dropIn = observed.startedWith(by);
+    return dropIn === undefined || usedPresentStandby(view, by, dropIn)
+      ? {}
+      : { task: by, holdMs: FIRST_RUN_MS };
+  }
   const isSkipped =
     active === "inactive" && !(state?.run?.isGood && usedPresentStandby(view, by, observed.startedWith(by)));
-  const hasRun =
-    isRunning({ active }) || (!isSkipped && (state?.run?.startedAtMs ?? 0) > dataset.copy.since + SETTLE_MS);
+  const hasRun = !isSkipped && (state?.run?.startedAtMs ?? 0) > dataset.copy.since + SETTLE_MS;
   return hasRun ? {} : { task: by, holdMs: FIRST_RUN_MS };
 }
 
@@ -250,15 +256,19 @@ export function decideStandby(now: Situation, unit: string): Verdict<Command> {
 }
 
 /** How much longer to wait for the present standby, in milliseconds. */
-function remainingWaitMs({ view, nowMs, wallMs, suspectedSinceMs }: Situation, unit: string): number {
+function remainingWaitMs(now: Situation, unit: string): number {
+  const { view, nowMs, wallMs, suspectedSinceMs } = now;
   const { newestData, machines, backups } = view.state;
   const host = machines.get(newestData.get(unit)?.copy?.machine ?? "");
   const savedAt = backups.get(unit)?.at ?? null;
-  if (!host || !mayReturn(host) || savedAt === null) return 0;
+  if (!host || !mayReturn(host)) return 0;
   const { maxAgeMs = AWAY_MS_MAX } = specOf(view.catalog, unit).standby ?? {};
   const awayMs = nowMs - (suspectedSinceMs(host.id) ?? nowMs);
   const usableMs = Math.min(maxAgeMs, Math.max(REBOOT_MS, maxDataLossMs(view, unit)));
-  return Math.min(AWAY_MS_MAX - awayMs, savedAt + usableMs - wallMs);
+  const forReplicaMs = savedAt === null ? 0 : Math.min(AWAY_MS_MAX - awayMs, savedAt + usableMs - wallMs);
+  // A transfer continues after a blackout, whereas another standby would begin with nothing.
+  const run = now.machines.get(view.homeOf(unit) ?? "")?.units?.of(backupUnitOf(view, unit) ?? "");
+  return Math.max(forReplicaMs, run && isRunning(run) ? REBOOT_MS - awayMs : 0);
 }
 
 /**

@@ -6,8 +6,9 @@ import type { BackupOperation, Transfer } from "../scripts/backup-commands.ts";
 import { backupRoutes } from "./backup.ts";
 import { dataRoutes } from "./data.ts";
 import { poolIntervalRoutes } from "./pool-interval.ts";
+import { transferRoutes } from "./transfers.ts";
 
-const routes = [...backupRoutes, ...dataRoutes, ...poolIntervalRoutes];
+const routes = [...backupRoutes, ...dataRoutes, ...poolIntervalRoutes, ...transferRoutes];
 
 const machineRequests = (to: ConnectOptionsOf) => ({
   /** Runs an action on the backups that `unit` makes on this machine, and returns its output. */

@@ -47,6 +47,13 @@ declare module "../../../core/machine/link.ts" {
   interface MachineOperations extends ReturnType<typeof operations> {}
 }
 
+/** For progress.sh. The usual variable is removed, because a database or Podman in a hook would use it too. */
+const progressLines: readonly string[] = [
+  "NotifyAccess=all",
+  "UnsetEnvironment=NOTIFY_SOCKET",
+  "Environment=BACKUP_NOTIFY=%t/systemd/notify",
+];
+
 export const hooks: ScriptHooks = {
   operations,
   extendUnit: (view, given, machine) => {
@@ -58,14 +65,17 @@ export const hooks: ScriptHooks = {
       ? pinsOf(view.state, archivedBy(given.name) ?? backup.of).filter(({ by }) => by === given.name)
       : [];
     const isFinal = finalBackupBy(view, given.name, machine)?.isDue === true;
+    const isWatched = (backup || restores) && isDerived(given.name);
+    const rate = isWatched && backup && view.state.transferRate;
     return {
       record,
-      steps: [...supplied.steps, ...steps],
+      steps: [...supplied.steps, ...steps, ...(isWatched ? progressLines : [])],
       environment: [
         ...environment,
         ...(backup || restores ? [`BACKUP_CLUSTER=${view.state.cluster.slice(0, 8)}`] : []),
         ...(record === supplied.record ? [] : ["BACKUP_RESTRICTED=yes"]),
         ...(pinned.length > 0 ? [`BACKUP_PINNED=${pinned.map(({ id }) => id).join(":")}`] : []),
+        ...(rate ? [`BACKUP_RATE=${rate}`] : []),
         ...(isFinal ? ["BACKUP_STOPPED=yes"] : []),
       ],
     };

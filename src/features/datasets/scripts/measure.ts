@@ -6,7 +6,10 @@ import type { SnapshotCost } from "../decisions/snapshot-cost.ts";
 /** Returns the output of measure.sh. */
 export async function measureData(
   connection: Connection,
-  ...args: readonly ["runs" | "room" | "size" | "snapshots" | "unarchived", ...string[]]
+  ...args: readonly [
+    "histories" | "progress" | "runs" | "room" | "size" | "snapshots" | "unarchived",
+    ...string[],
+  ]
 ): Promise<string> {
   const { stdout } = await runScript(connection, {
     shell: "bash",

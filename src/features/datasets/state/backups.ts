@@ -1,7 +1,7 @@
 import { type ApplyContext, decision, done, refused, request } from "../../../core/cluster/command.ts";
 import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
-import { archivedBy } from "../options/data.ts";
+import { archivedBy, isDerived } from "../options/data.ts";
 import { noteRecoveryPoint } from "./dataset.ts";
 
 declare module "../../../core/cluster/state.ts" {
@@ -10,6 +10,8 @@ declare module "../../../core/cluster/state.ts" {
     readonly backups: Map<string, Backup>;
     /** The default of DataInterval= for data that are replicated between pools; null if the cluster file never set it. */
     poolIntervalMs: number | null;
+    /** The bytes per second that each backup unit may send while its service runs; null if there is no limit. */
+    transferRate: number | null;
   }
 }
 
@@ -55,10 +57,20 @@ export const backupCommands = {
   saved: decision(noteSaved, { format: ({ last }) => last !== undefined && 4 }),
   "saved-batch": decision(noteBatch, { format: 13 }),
   "set-pool-interval": request(setPoolInterval, { format: 13 }),
+  "set-transfer-rate": request(setTransferRate, { format: 14 }),
   "backup-failed": decision(noteBackupFailed, { format: 7 }),
   "backup-late": decision(noteLate),
   verified: decision(noteVerified, { format: 6 }),
 };
+
+function setTransferRate(
+  { state, changes }: ApplyContext,
+  { bytesPerSecond }: { bytesPerSecond: number | null },
+): Answer {
+  state.transferRate = bytesPerSecond;
+  for (const unit of state.units.keys()) if (isDerived(unit)) changes.units.add(unit);
+  return done();
+}
 
 function setPoolInterval({ state }: ApplyContext, { intervalMs }: { intervalMs: number }): Answer {
   state.poolIntervalMs = intervalMs;

@@ -126,8 +126,18 @@ const SUPERSEDED_MAX = 20;
 
 /** The fields that a dataset keeps or gains when its service runs in a new placement, which began at `since`. */
 function carryOver(before: NewestData, command: NewestDataFound, since: number): DatasetFields {
-  const { paths, keys, acceptedIn, restoredAt, fallback, superseded = [], machine, stay } = before;
-  const kept = { paths, keys, acceptedIn };
+  const {
+    paths,
+    keys,
+    acceptedIn,
+    shortenedAt,
+    restoredAt,
+    fallback,
+    superseded = [],
+    machine,
+    stay,
+  } = before;
+  const kept = { paths, keys, acceptedIn, ...(shortenedAt !== undefined && { shortenedAt }) };
   // A service without a restore unit may be writing to a directory that was left behind.
   if (command.origin === "stale" || !command.isMarked) return { ...kept, superseded: [] };
   if (command.machine === machine) return { ...kept, superseded, restoredAt, fallback };
@@ -212,6 +222,8 @@ interface DatasetFields {
   readonly superseded?: readonly Superseded[] | undefined;
   /** Format 13: the directories with writes that a failover has lost, oldest first. */
   readonly lostWrites?: readonly LostWrites[] | undefined;
+  /** Format 14: when an event last reported that a pool had shortened the history. */
+  readonly shortenedAt?: number;
   /** Present from the replacement of a failing standby until the next successful replication. */
   readonly fallback?: Fallback | undefined;
   /** Secret: no view, event or message shows them. */

@@ -33,6 +33,8 @@ interface DatasetEvents {
   "copy-place": UnitOnMachine & { failed: string | null; isForSpace?: true };
   "copy-away": UnitOnMachine;
   "copy-damaged": UnitOnMachine & WithReason;
+  "restore-point-deleted": UnitOnMachine & { snapshot: string; time: string };
+  "history-shortened": UnitOnMachine;
 }
 
 export const datasetWording: Wording<keyof DatasetEvents> = {
@@ -66,6 +68,10 @@ export const datasetWording: Wording<keyof DatasetEvents> = {
     `replication of ${unit} is interrupted: its standby, machine ${machine}, is lost`,
   "copy-damaged": ({ unit, machine, reason }) =>
     `the replica of ${unit} on machine ${machine} is damaged, and does not count until it is rebuilt: ${reason}`,
+  "restore-point-deleted": ({ unit, machine, snapshot, time }) =>
+    `the data of ${unit} can no longer be rolled back to the release of ${time}: the last copy of snapshot ${snapshot} was deleted on machine ${machine}`,
+  "history-shortened": ({ unit, machine }) =>
+    `the pool of machine ${machine} was short of space, and has deleted older snapshots of ${unit}; see flotillactl backup list ${unit}`,
 };
 
 export const keptAside = "the other instances keep their previous data with the suffix .before-TIMESTAMP";

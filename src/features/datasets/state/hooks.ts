@@ -11,10 +11,17 @@ import {
   withdrawConsent,
 } from "./dataset.ts";
 import { dataDelayFields } from "./delay.ts";
+import { deletionCommands } from "./deletions.ts";
 import { datasetWording } from "./events.ts";
 import { replicaCheckCommands } from "./replica-checks.ts";
 
-const commands = { ...datasetCommands, ...newestDataCommands, ...backupCommands, ...replicaCheckCommands };
+const commands = {
+  ...datasetCommands,
+  ...newestDataCommands,
+  ...backupCommands,
+  ...replicaCheckCommands,
+  ...deletionCommands,
+};
 
 declare module "../../../core/cluster/command.ts" {
   interface Commands extends Readonly<typeof commands> {}
@@ -42,6 +49,7 @@ export const hooks: StateHooks = {
     newestData: new Map(),
     pinnedSnapshots: new Map(),
     poolIntervalMs: null,
+    transferRate: null,
   }),
   commands,
   wording: datasetWording,

@@ -38,11 +38,12 @@ export async function snapshotBeforeRelease({ client }: Session, units: readonly
   const { datasets } = await tellOnInterrupt("no unit was changed", request).finally(() =>
     showProgress(undefined),
   );
-  for (const { unit, snapshot, problem } of datasets) {
+  for (const { unit, snapshot, problem, warning } of datasets) {
     const name = unit.replace(/\.service$/, "");
     if (problem !== null) tell(`Warning: the release begins without a new snapshot of ${name}: ${problem}`);
     const released = units.find((one) => one.name === unit);
     if (snapshot) tell(describeKept(name, snapshot, released));
+    if (snapshot && warning) tell(`Warning: ${warning}`);
   }
 }
 

@@ -103,6 +103,8 @@ export function planDataRollback(
       (one) => one.release === release && one.units.some(({ name }) => name === unit),
     );
     if (!point) continue;
+    if (point.isDeleted)
+      throw noSnapshot(`the snapshot of ${service} from before that release has been deleted`, service);
     if (!point.snapshot)
       throw noSnapshot(`no snapshot of ${service} could be taken before that release`, service);
     snapshots.push({ ...point.snapshot, unit: service });

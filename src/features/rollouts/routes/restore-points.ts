@@ -7,7 +7,8 @@ import { supports } from "../../../core/format.ts";
 import { statusOn } from "../../../core/leader/decisions/status.ts";
 import { proposeRequest, requestSubmission } from "../../../core/leader/requests/requests.ts";
 import { submitUnits } from "../../../core/leader/requests/submit.ts";
-import { takeSnapshot } from "../../datasets/controller/pins.ts";
+import { describeError } from "../../../util/error.ts";
+import { checkRoomForRewrite, takeSnapshot } from "../../datasets/controller/pins.ts";
 import { datasetsOfRelease, isReleaseUnfinished, planDataRollback } from "../decisions/restore-points.ts";
 import { pointsOf } from "../state/restore-points.ts";
 
@@ -34,6 +35,7 @@ const releaseAnswer = z.strictObject({
         .string()
         .nullable()
         .describe("why no new snapshot was taken; `snapshot` is then an earlier one"),
+      warning: z.string().optional().describe("why the snapshot may not outlast a migration"),
     }),
   ),
 });
@@ -75,24 +77,29 @@ export const restorePointRoutes = [
       const attempts = await Promise.all(
         [...datasetsOfRelease(view, body.units)].map(async ([service, units]) => {
           const isKept = isReleaseUnfinished(view.state, service, isDown);
+          // This comes first, so that the snapshot is as recent as possible.
+          const warning = await checkRoomForRewrite(leader, service).catch(
+            (error) => `cannot check the room for a migration of ${service}: ${describeError(error)}`,
+          );
           const attempt = isKept
             ? {
                 snapshot: pointsOf(view.state, service).at(-1)?.snapshot ?? null,
                 problem: "its last release has not succeeded",
               }
             : await takeSnapshot(leader, service, body.limitS);
-          return { service, units, isKept, ...attempt };
+          return { service, units, isKept, warning, ...attempt };
         }),
       );
       // A release that was interrupted here does not take place.
       leader.clients.expectWaiting(key);
-      const datasets = attempts.map(({ problem: _, ...dataset }) => dataset);
+      const datasets = attempts.map(({ problem: _problem, warning: _warning, ...dataset }) => dataset);
       if (datasets.length > 0) await proposeRequest(leader, { kind: "restore-points", datasets }, key);
       return {
-        datasets: attempts.map(({ service, snapshot, problem }) => ({
+        datasets: attempts.map(({ service, snapshot, problem, warning }) => ({
           unit: service,
           snapshot: snapshot && { id: snapshot.id, time: snapshot.time },
           problem,
+          warning,
         })),
       };
     },

@@ -16,7 +16,12 @@ import { type SetDesired, type Submit, setDesired, submit } from "../../../core/
 import { supports } from "../../../core/format.ts";
 import { dataDelayFields } from "../../datasets/state/delay.ts";
 import { hasPrimaryHook } from "../../replica-sets/options.ts";
-import { forgetInRestorePoints, recordRestorePoints, recordUnfinishedRollback } from "./restore-points.ts";
+import {
+  forgetInRestorePoints,
+  recordRestorePoints,
+  recordUnfinishedRollback,
+  replaceSnapshot,
+} from "./restore-points.ts";
 import {
   type FormerRevision,
   forgetRevisions,
@@ -424,6 +429,7 @@ export const hooks: StateHooks = {
   commands,
   wording,
   submitting: submitRevisions,
+  pinDeleted: replaceSnapshot,
   requested: (ctx, record, desired, isChange) => ({
     ...afterRequest(record, desired),
     ...(isChange && sameRevision(ctx, record, desired)),

@@ -20,6 +20,8 @@ export interface RestorePoint {
   readonly release: number;
   /** Null if none could be taken. The point then keeps a rollback from going back further than the user expects. */
   readonly snapshot: PinnedSnapshot | null;
+  /** Format 14: it had a snapshot, of which no copy remains. */
+  readonly isDeleted?: true;
   readonly units: readonly RecordedUnit[];
 }
 
@@ -70,6 +72,17 @@ export function recordRestorePoints(ctx: ApplyContext, { datasets }: BeginReleas
     state.pinnedSnapshots.set(service, pins);
   }
   return done();
+}
+
+export function replaceSnapshot(
+  { state }: ApplyContext,
+  service: string,
+  id: string,
+  snapshot: PinnedSnapshot | null,
+): void {
+  const replace = (point: RestorePoint): RestorePoint =>
+    point.snapshot?.id === id ? { ...point, snapshot, ...(!snapshot && { isDeleted: true }) } : point;
+  state.restorePoints.set(service, pointsOf(state, service).map(replace));
 }
 
 interface UnfinishedRollback {

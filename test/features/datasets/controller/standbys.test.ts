@@ -53,6 +53,20 @@ test("the copy on a machine that is away counts for a quarter of an hour", async
   leader.end();
 });
 
+test("a first copy keeps its standby through a blackout, and starts anew once that is replaced", async () => {
+  const { leader, host, pass, cutOff, machines, home } = await copied();
+  const [before, sender] = [host(), machines[home(by)]];
+  const restarts = () => sender.done.filter((step) => step === `restart ${by}`).length;
+  sender.become(by, "activating");
+  cutOff(before);
+  await pass(45_000);
+  assert.equal([host(), restarts()], [before, 0]);
+  await pass(minute);
+  assert.is.not(host(), before);
+  assert.is(restarts(), 1);
+  leader.end();
+});
+
 test("it does not count for longer than a backup may be old", async () => {
   const { leader, host, save, pass, cutOff } = await copied("3min");
   await save();
