@@ -28,7 +28,7 @@ stat() {
 ssh() {
   until [ "$1" = root@standby ]; do shift; done
   printf '\0'
-  BACKUP_DIRECTORY=$ROOT/standby bash "$0" serve "${@:3}"
+  BACKUP_DIRECTORY=$ROOT/standby bash "$ROOT/receiver.sh" serve "${@:3}"
 }
 
 sync() { :; }

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { readReleases } from "../../../../src/compat/released-templates.ts";
 import { btrfsScript } from "../../../../src/features/datasets/scripts/program.ts";
 
 // test/e2e/storage/pool-scripts.test.ts checks that a real btrfs raises the generation for every change.
@@ -24,9 +25,14 @@ const env = {
 
 /** Returns the contents of each snapshot on the standby. */
 function replicate(settings = {}) {
-  execFileSync("bash", [`${root}/btrfs-copy.sh`, "save"], { env: { ...env, ...settings }, stdio: "pipe" });
+  execFileSync("bash", [`${root}/sender.sh`, "save"], { env: { ...env, ...settings }, stdio: "pipe" });
   const names = readdirSync(replica).filter((name) => /^\d/.test(name));
   return names.map((name) => readFileSync(`${replica}/${name}/data/file`, "utf8")).join("");
+}
+
+function install(sender, receiver) {
+  writeFileSync(`${root}/sender.sh`, sender);
+  writeFileSync(`${root}/receiver.sh`, receiver);
 }
 
 function write(text, generation) {
@@ -37,7 +43,7 @@ function write(text, generation) {
 test("a run is skipped only if the standby already has what it would send", () => {
   mkdirSync(`${root}/home`);
   writeFileSync(`${root}/home.flotilla-stay`, "1\n");
-  writeFileSync(`${root}/btrfs-copy.sh`, btrfsScript());
+  install(btrfsScript(), btrfsScript());
   write("a", 9);
   assert.is(replicate(), "a");
   assert.is(replicate(), "a");
@@ -47,6 +53,17 @@ test("a run is skipped only if the standby already has what it would send", () =
   assert.is(replicate(), "b", "the standby has lost it");
   assert.is(replicate({ BACKUP_COPY: "2" }), "bb", "earlier assignments do not count");
   assert.is(replicate({ BACKUP_COPY: "2", BACKUP_STOPPED: "yes" }), "bbb", "a final run");
+});
+
+test("either machine may still have the script of release 0.8.0", async () => {
+  const scripts = (await readReleases()).map((release) => release["templates/btrfs-copy.sh"]);
+  const released = scripts.find((text) => text?.includes("is_history_negligible"));
+  install(btrfsScript(), released);
+  write("c", 11);
+  assert.match(replicate({ BACKUP_PINNED: "abcd" }), /c$/);
+  install(released, btrfsScript());
+  write("d", 12);
+  assert.match(replicate(), /cd$/);
 });
 
 test.run();

@@ -173,7 +173,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
         'void link.stop(unit).then((result) => expectDone("stop", unit, result)).catch(doneIfUnknown).catch(() => {});',
       ],
       ["core/reconcile/execute.ts", "if (state && isRunning(state))", "if (!state)"],
-      ["core/reconcile/execute.ts", "if (await link.hasProcesses(unit))", "if (!state)"],
+      ["core/reconcile/execute.ts", "if (hasProcesses)", "if (!state)"],
       ["core/reconcile/execute.ts", ".some(isRunning)", ".some(() => false)"],
       [
         "core/reconcile/plan.ts",
