@@ -248,6 +248,10 @@ export interface Attempt {
   readonly error: string | undefined;
   readonly source?: string | undefined;
   readonly destination?: string | undefined;
+  /** Only SSH is measured. */
+  readonly roundTripMs?: number | undefined;
+  /** The size of full packets, if they do not arrive. */
+  readonly lostBytes?: number | undefined;
 }
 
 export const readFirewall = async (connection: Connection): Promise<Firewall> =>
@@ -291,7 +295,8 @@ export async function connectFrom(
   connection: Connection,
   paths: readonly Path[],
 ): Promise<[Path, Attempt][]> {
-  const keyOf = ({ protocol, host, port }: Path): string => `${protocol}/${host}/${port}`;
+  const keyOf = ({ service, protocol, host, port }: Path): string =>
+    `${service === "SSH" ? "ssh" : protocol}/${host}/${port}`;
   const { stdout, stderr } = await runScript(connection, {
     shell: "bash",
     text: shellScript("bootstrap/scripts/connect.sh", { LIMIT_S: CONNECT_LIMIT_S }),
@@ -307,12 +312,23 @@ export async function connectFrom(
       throw new FlotillaError("step-failed", `no result for ${keyOf(path)}: ${stderr}`, {
         at: connection.at,
       });
-    const result = words.join(" ");
     // Nothing listens on UDP yet, so a query that arrives is refused. A firewall that rejects it also rejects TCP.
     const hasArrived = path.protocol === "udp" && isRefused(path) && !isRefused({ ...path, protocol: "tcp" });
-    const isOpen = result === "open" || hasArrived;
-    return [path, { error: isOpen ? undefined : result, source: source === "-" ? undefined : source }];
+    const isOpen = words[0] === "open";
+    const [roundTripMs, lostBytes] = isOpen ? words.slice(1).map(Number) : [];
+    const error = isOpen || hasArrived ? undefined : words.join(" ");
+    return [path, { error, source: source === "-" ? undefined : source, roundTripMs, lostBytes }];
   });
+}
+
+/** Connections open across such a network, and hang at their first large message. */
+export function warnOfLostPackets({ report }: Run, attempts: readonly [Path, Attempt][]): void {
+  const lost = attempts.flatMap(([path, { lostBytes }]) => (lostBytes ? { ...path, lostBytes } : []));
+  for (const { to, lostBytes } of lost)
+    report.warn(to.name, {
+      message: `packets of ${lostBytes} bytes from ${sourcesOf(lost.filter((path) => path.to === to))} do not arrive, although small ones do`,
+      hint: "the cluster cannot work over this link; lower the MTU of the machines' interfaces to that of the network, or allow ICMP between them",
+    });
 }
 
 /** Tries a path from the operator's host or the jump host. `login` leads the same way, so it shows the addresses. */
@@ -471,6 +487,7 @@ async function findBlocked(
     ]);
     return api && operator ? [...(own ?? []), [api, operator]] : (own ?? []);
   });
+  warnOfLostPackets(run, attempts.flat());
   return attempts
     .flat()
     .flatMap(([path, { error, source, destination = path.host }]) =>

@@ -19,7 +19,7 @@ import {
   type FoundMachine,
   formatClusterFile,
 } from "../../src/bootstrap/init/draft.ts";
-import { createFiles, excludeFromImages } from "../../src/bootstrap/init/files.ts";
+import { createFiles, excludeFromImages, findComposeFiles } from "../../src/bootstrap/init/files.ts";
 import { inspectForDraft } from "../../src/bootstrap/init/inspect.ts";
 import { choosePool } from "../../src/bootstrap/init/pool.ts";
 import { explainSync, syncObstacles, withSync } from "../../src/bootstrap/init/sync.ts";
@@ -27,6 +27,7 @@ import { createReport, type Run } from "../../src/bootstrap/run.ts";
 import { openStateDirectory } from "../../src/bootstrap/state-dir.ts";
 import type { GlobalOptions } from "../../src/cli/arguments/global-options.ts";
 import { runInit } from "../../src/cli/machines/init-run.ts";
+import { leaseForRoundTrip } from "../../src/core/lease/tolerance.ts";
 import { systemClock } from "../../src/util/clock.ts";
 import { describeError, FlotillaError } from "../../src/util/error.ts";
 import { shellScript } from "../../src/util/shell-script.ts";
@@ -253,6 +254,31 @@ testUnless(missing("git"))("the password is new, private, and ignored by git", (
     execFileSync("git", args, { cwd: directory, encoding: "utf8", stdio: "pipe" });
   git("init");
   assert.is(git("ls-files", "--others", "--exclude-standard"), "app/.gitignore\napp/store.service\n");
+});
+
+test("Compose files count one level down, unless the directory has its own", () => {
+  const directory = newDirectory();
+  const paths = [
+    "wiki/docker-compose.yml",
+    "shop/compose.yaml",
+    ".dev/compose.yaml",
+    "a/b/compose.yaml",
+    "c",
+  ];
+  createFiles(
+    directory,
+    paths.map((path) => ({ path, text: "" })),
+  );
+  assert.equal(findComposeFiles(directory), ["shop/compose.yaml", "wiki/docker-compose.yml"]);
+  writeFileSync(join(directory, "compose.yaml"), "");
+  assert.equal(findComposeFiles(directory), ["compose.yaml"]);
+});
+
+test("the lease grows with a round trip beyond 200 ms", () => {
+  assert.equal(
+    [0, 200, 300, 9_000].map((ms) => leaseForRoundTrip(ms).ttlMs / 1000),
+    [9, 9, 11, 60],
+  );
 });
 
 test("if one file exists, it is kept and no other is left", () => {

@@ -156,4 +156,18 @@ testUnless(missing("systemd-socket-activate"))(
   },
 );
 
+testUnless(missing("ss"))("the test of SSH sends a whole message, and measures the round trip", async () => {
+  const server = createServer();
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const script = shellScript("bootstrap/scripts/connect.sh", { LIMIT_S: 30 });
+  const [chunks, { stdout }] = await Promise.all([
+    once(server, "connection").then(([socket]) => socket.toArray()),
+    promisify(execFile)("bash", ["-c", script, "bash", `ssh/127.0.0.1/${server.address().port}`]),
+  ]).finally(() => server.close());
+  assert.match(stdout, / open [\d.]+\n$/);
+  const sent = Buffer.concat(chunks);
+  const packet = sent.subarray(sent.indexOf("\n") + 1);
+  assert.equal([packet.length, packet.readUInt32BE(0)], [20_008, 20_004]);
+});
+
 test.run();

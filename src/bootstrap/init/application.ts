@@ -8,8 +8,8 @@ import type { NewFile } from "./files.ts";
 
 /** The first application of a cluster. */
 export interface Application {
-  /** The argument of `flotillactl apply`. */
-  readonly directory: string;
+  /** Each is an argument of `flotillactl apply`. */
+  readonly directories: readonly string[];
   readonly files: readonly NewFile[];
   /** Its packages, by package manager. */
   readonly packages: Readonly<Record<string, readonly string[]>>;
@@ -58,7 +58,7 @@ ${isSync ? syncOptions : snapshotOptions}`;
 
 /** A stateful service that needs only packages of the distribution. Each call generates another password. */
 export const exampleApplication = (isSync = false): Application => ({
-  directory: "app",
+  directories: ["app"],
   files: [
     // First, so that the password is never on the disk without it.
     { path: "app/.gitignore", text: "# Passwords stay out of git.\n*.env\n" },
@@ -73,7 +73,7 @@ const containerPackages = ["podman", "aardvark-dns", "nftables", "catatonit", "r
 
 /** The Compose project in the current directory. */
 export const composeApplication: Application = {
-  directory: ".",
+  directories: ["."],
   files: [],
   packages: { "apt-get": containerPackages, dnf: containerPackages },
   problemsOn: (machine) => [

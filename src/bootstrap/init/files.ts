@@ -1,5 +1,14 @@
-import { appendFileSync, existsSync, lstatSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import {
+  appendFileSync,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { dirname, join } from "node:path";
+import { composeFileNames } from "../../features/containers/options/compose.ts";
 import { syncPath } from "../../util/durable-file.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { readSettings } from "../../util/text-file.ts";
@@ -12,6 +21,17 @@ export interface NewFile {
 
 /** Unlike existsSync, this finds a broken link. */
 export const isTaken = (path: string): boolean => lstatSync(path, { throwIfNoEntry: false }) !== undefined;
+
+/** The Compose file of the directory, or else those of its subdirectories. The paths are relative to it. */
+export function findComposeFiles(directory: string): string[] {
+  const fileIn = (folder: string): string | undefined =>
+    composeFileNames.map((name) => join(folder, name)).find((path) => existsSync(join(directory, path)));
+  const own = fileIn(".");
+  if (own !== undefined) return [own];
+  // A hidden directory, such as .devcontainer, holds no application.
+  const folders = readdirSync(directory).filter((name) => !name.startsWith("."));
+  return folders.sort().flatMap((folder) => fileIn(folder) ?? []);
+}
 
 /** Creates all files or none, and replaces nothing. @throws FlotillaError `file-not-written` */
 export function createFiles(directory: string, files: readonly NewFile[]): void {

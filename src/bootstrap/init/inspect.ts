@@ -6,6 +6,12 @@ import { inspectMachines } from "../survey.ts";
 import { type Application, warningsOn } from "./application.ts";
 import { describeMachine } from "./description.ts";
 import { type DraftMachine, draftMachines } from "./draft.ts";
+import { measureLinks } from "./links.ts";
+
+export interface Inspection {
+  readonly machines: readonly DraftMachine[];
+  readonly roundTripMs: number | null;
+}
 
 /** Bootstrap's own hints refer to a cluster file, which does not exist yet. */
 const loginHints = {
@@ -24,7 +30,7 @@ const directHints = { ...loginHints, "machine-unreachable": unreachable, "machin
  * Checks the machines as bootstrap will, and changes nothing on them. `run.file` has only the operator's logins. Returns undefined
  * if any machine has failed; the report then says why.
  */
-export function inspectForDraft(given: Run, application: Application): Promise<DraftMachine[] | undefined> {
+export function inspectForDraft(given: Run, application: Application): Promise<Inspection | undefined> {
   const run: Run = { ...given, hints: given.jump ? loginHints : directHints };
   const { report } = run;
   return withLogins(run, async (logins) => {
@@ -62,6 +68,7 @@ export function inspectForDraft(given: Run, application: Application): Promise<D
         report.warn(site.machine.name, problemOfError(error));
       }),
     );
-    return report.failures.length > 0 ? undefined : drafted;
+    const roundTripMs = await measureLinks(run, sites);
+    return report.failures.length > 0 ? undefined : { machines: drafted, roundTripMs };
   });
 }

@@ -151,13 +151,16 @@ function defineInit(command: Command): void {
       `
 Checks the machines over SSH, and changes nothing on them. Writes cluster.toml
 into the current directory, whose name becomes that of the cluster, and an
-example application into app/. If the directory has a Compose file, that is the
-application; if it builds images, the cluster's files are added to
-.dockerignore. No file is replaced. The first three machines become members, or
-only the first if there are fewer than three. If all machines support it,
-cluster.toml gives each a btrfs pool for the services' data, of up to half of
-the free space. With --storage sync there is no pool, and the example and new
-Compose projects get synchronous volumes, which lose no synced write.`,
+example application into app/. If the directory or its subdirectories have
+Compose files, those are the application; if they build images, the cluster's
+files are added to .dockerignore. No file is replaced. The lease rides out a
+network failure of 5 s, and grows if the measured round trip exceeds 200 ms.
+
+The first three machines become members, or only the first if there are fewer
+than three. If all machines support it, cluster.toml gives each a btrfs pool for
+the services' data, of up to half of the free space. With --storage sync there
+is no pool, and the example and new Compose projects get synchronous volumes,
+which lose no synced write.`,
     )
     .action(async (hosts: string[], options: InitOptions, self: Command) => {
       const { runInit } = await import("../machines/init-run.ts");

@@ -1,6 +1,5 @@
-import { existsSync } from "node:fs";
 import { homedir } from "node:os";
-import { basename, resolve } from "node:path";
+import { basename, dirname, resolve } from "node:path";
 import { type ClusterFile, parseClusterFile, resolvePath } from "../../bootstrap/cluster-file.ts";
 import {
   type Application,
@@ -9,13 +8,15 @@ import {
   packagesOn,
 } from "../../bootstrap/init/application.ts";
 import { clusterNameOf, type DraftMachine, formatClusterFile } from "../../bootstrap/init/draft.ts";
-import { createFiles, excludeFromImages, isTaken } from "../../bootstrap/init/files.ts";
+import { createFiles, excludeFromImages, findComposeFiles, isTaken } from "../../bootstrap/init/files.ts";
 import { inspectForDraft } from "../../bootstrap/init/inspect.ts";
+import { explainLease } from "../../bootstrap/init/lease.ts";
 import { choosePool, explainPool } from "../../bootstrap/init/pool.ts";
 import { explainSync, syncObstacles, withSync } from "../../bootstrap/init/sync.ts";
 import { isFromKeyFile } from "../../bootstrap/login.ts";
 import { defaultStateDirectory, openStateDirectory } from "../../bootstrap/state-dir.ts";
-import { composeFileNames } from "../../features/containers/options/compose.ts";
+import { leaseForRoundTrip } from "../../core/lease/tolerance.ts";
+import { commandLine } from "../../core/machine/ssh/shell.ts";
 import type { StorageMethod } from "../../features/containers/state.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { readSettings } from "../../util/text-file.ts";
@@ -118,9 +119,12 @@ const table = (machines: readonly DraftMachine[]): string[] =>
     ]),
   ]);
 
+const describeProjects = (paths: readonly string[]): string[] =>
+  paths.length === 0 ? [] : [`The application is the Compose project in ${paths.join(", and that in ")}`];
+
 const nextCommands = (application: Application, machines: readonly DraftMachine[]): string[] => [
   `flotillactl bootstrap ${clusterFileName}`,
-  `flotillactl apply ${application.directory}`,
+  ...application.directories.map((directory) => commandLine(["flotillactl", "apply", directory])),
   ...(machines.length < 3 ? [] : ["flotillactl ready"]),
 ];
 
@@ -139,6 +143,18 @@ function refuseObstacles(obstacles: readonly string[]): void {
     });
 }
 
+/** @throws FlotillaError `file-exists` */
+function chooseApplication(composeFiles: readonly string[], isSync: boolean): Application {
+  const isExample = composeFiles.length === 0;
+  const plain = isExample
+    ? exampleApplication(isSync)
+    : { ...composeApplication, directories: composeFiles.map(dirname) };
+  if (isExample)
+    for (const directory of plain.directories)
+      refuseExisting(directory, "run flotillactl init in an empty directory");
+  return isSync ? withSync(plain) : plain;
+}
+
 /** Inspects the machines, and writes cluster.toml and an application into the current directory. */
 export async function runInit(
   hosts: readonly string[],
@@ -151,12 +167,9 @@ export async function runInit(
     clusterFileName,
     "to add a machine, add a [[machine]] table to it, and run flotillactl bootstrap cluster.toml",
   );
-  const compose = composeFileNames.find((name) => existsSync(name));
+  const composeFiles = findComposeFiles(".");
   const isSync = options.storage === "sync";
-  const plain = compose === undefined ? exampleApplication(isSync) : composeApplication;
-  const application = isSync ? withSync(plain) : plain;
-  if (compose === undefined)
-    refuseExisting(application.directory, "run flotillactl init in an empty directory");
+  const application = chooseApplication(composeFiles, isSync);
 
   const statePath = defaultStateDirectory(clusterFileName, file);
   // The host keys go into the cluster file, so the state directory is not written.
@@ -167,13 +180,13 @@ export async function runInit(
     global: { ...global, ...(keyFile && { sshIdentityFile: keyFile }) },
     isQuiet: options.json ?? false,
   };
-  const { machines, report } = await withMachines(file, state, how, async (run) => {
-    const machines = await inspectForDraft(run, application);
+  const { found, report } = await withMachines(file, state, how, async (run) => {
+    const found = await inspectForDraft(run, application);
     run.signal.throwIfAborted();
-    return { machines, report: run.report };
+    return { found, report: run.report };
   });
   const { warnings, failures } = report;
-  if (machines === undefined) {
+  if (found === undefined) {
     if (options.json)
       printJson({ name: file.name, machines: [], created: [], extended: [], next: [], warnings, failures });
     throw new FlotillaError(
@@ -185,6 +198,8 @@ export async function runInit(
     );
   }
 
+  const { machines, roundTripMs } = found;
+  const lease = leaseForRoundTrip(roundTripMs ?? 0);
   const obstacles = syncObstacles(machines);
   if (isSync) refuseObstacles(obstacles);
 
@@ -200,23 +215,23 @@ export async function runInit(
     machines,
     pool,
     isSync,
+    lease,
     packagesOf: (machine) => packagesOn(application, machine),
   });
   // A build that copies the whole directory would otherwise put the cluster's CA into an image.
-  const isBuilt = compose !== undefined && /\bbuild["']?\s*:/.test(readSettings(compose));
+  const isBuilt = composeFiles.some((path) => /\bbuild["']?\s*:/.test(readSettings(path)));
   const extended = isBuilt ? excludeFromImages(".", [clusterFileName, basename(statePath)]) : [];
   const files = [{ path: clusterFileName, text }, ...application.files];
   createFiles(".", files);
 
   const created = files.map(({ path }) => path);
   const next = nextCommands(application, machines);
-  const listed = machines.map(viewMachine);
-  const sync = { isChosen: isSync, obstacles };
   const result = {
     name: file.name,
-    machines: listed,
+    machines: machines.map(viewMachine),
     pool,
-    sync,
+    sync: { isChosen: isSync, obstacles },
+    lease: { ttlMs: lease.ttlMs, graceMs: lease.graceMs, roundTripMs },
     created,
     extended,
     next,
@@ -228,7 +243,8 @@ export async function runInit(
     "",
     `Created ${created.join(", ")}`,
     ...extended.map((path) => `Added the cluster's files to ${path}`),
-    ...(compose === undefined ? [] : [`The application is the Compose project in ${compose}`]),
+    ...describeProjects(composeFiles),
+    ...(machines.length > 1 ? [explainLease(lease, roundTripMs)] : []),
     ...(isSync ? [] : explainPool(pool)),
     explainSync(isSync, obstacles),
     "No backup outside the cluster is configured; see docs/guides/backups.md",
