@@ -37,8 +37,6 @@ await packRedis(rig.machines[0]!, "/srv/nas/root.tar");
 await rig.machines[0]!.exec("tar", "-rf", "/srv/nas/root.tar", "/usr/bin/busybox");
 await flotillactl("init 192.0.2.11 192.0.2.12 192.0.2.13 --yes");
 await flotillactl("bootstrap cluster.toml");
-// The machines share the host's processors with the builds and the browser.
-await flotillactl("lease --ttl 8000");
 for (const [project, port] of Object.entries({ shop: 8080, wiki: 8081 })) {
   cpSync(`${rig.storage.directory}/root.tar`, `${home}/${project}/root.tar`);
   writeFileSync(`${home}/${project}/Dockerfile`, "FROM scratch\nADD root.tar /\n");

@@ -1,6 +1,8 @@
 // Redis loses its machine and fails over: on containers where they can boot, and otherwise on simulated machines.
 
 import { constants } from "node:os";
+import { defaultLease } from "../../../src/core/lease/bound.ts";
+import { addedWaitS, standardLease } from "../../../src/core/lease/tolerance.ts";
 import { describeError } from "../../../src/util/error.ts";
 import { parseCommandLine } from "../command-line.ts";
 import { ADVICE, whyNoMachines } from "../rig/available.ts";
@@ -64,6 +66,10 @@ try {
   const isSimulated = typeof rig === "string";
   const site = await (isSimulated ? simulateBecause(rig) : openContainerSite(rig));
   await startUnits(site);
+  say(`\nThe demo uses the short lease of ${defaultLease.ttlMs / 1000} s, which suits only a quiet LAN.`);
+  say(
+    `init writes one of ${standardLease.ttlMs / 1000} s, which rides out network failures, and fails over about ${addedWaitS(standardLease)} s later.`,
+  );
   const { isOk, figures } = await site.failOver(options.leader);
   const isKept = options.keep && isOk;
   if (isKept) {

@@ -33,7 +33,7 @@ const program = new Command("just soak")
       Object.keys(postgresqlReleases),
     ),
   )
-  .option("--ttl <seconds>", "use a longer lease, for a busy host", positive)
+  .option("--ttl <seconds>", "use another TTL than the one that init writes", positive)
   .option("--list", "print the walks without playing them")
   .option("--verbose", "print every command, not only the commands before a failure")
   .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))

@@ -149,4 +149,4 @@ export const STORE = "/srv/nas/backups";
 export const COPY_INTERVAL_S = 12;
 
 /** The operator's consent to lose this much in a failover with copied data. More would bring a default failover delay. */
-export const MAX_LOSS_S = 34;
+export const MAX_LOSS_S = 42;

@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
-import { defaultLease } from "../../../src/core/lease/bound.ts";
+import { formatLease } from "../../../src/bootstrap/init/lease.ts";
+import { standardLease } from "../../../src/core/lease/tolerance.ts";
 import { postgresqlPackages, postgresqlPrograms } from "../../e2e/fixtures/postgresql.ts";
 import { detachLeftDevices } from "../../e2e/fixtures/volume-image.ts";
 import { type Release, releasesAsked } from "../rig/image.ts";
@@ -131,7 +132,7 @@ export async function openSite(setup: Setup, options: SiteOptions): Promise<Site
   await installPrograms(hosts, setup);
   if (setup.isCompose) useOwnPodmanStorage(rig);
   const operator = createOperator(`${rig.directory}/operator`, options.installed, note);
-  const ttlS = hasOwnKernels ? Math.max(options.ttlS ?? 0, OWN_KERNEL_TTL_S) : options.ttlS;
+  const ttlS = Math.max(options.ttlS ?? standardLease.ttlMs / 1000, hasOwnKernels ? OWN_KERNEL_TTL_S : 0);
   const alerts = await receiveAlerts(rig.hostAddress, note);
   operator.write("cluster.toml", ...clusterFile(rig, setup, ttlS), "[webhook]", `url = "${alerts.url}"`);
   const directory = setup.engine === "postgresql" ? await postgresqlPrograms(hosts[0]!) : "/usr/bin";
@@ -148,8 +149,8 @@ export async function openSite(setup: Setup, options: SiteOptions): Promise<Site
     hosts,
     program,
     database: startWriting(rig, hosts, setup),
-    patienceS: (setup.storage in hardware ? SLOW_PATIENCE_S : PATIENCE_S) + (ttlS ?? 0),
-    leaseS: (ttlS ?? defaultLease.ttlMs / 1000) + defaultLease.graceMs / 1000,
+    patienceS: (setup.storage in hardware ? SLOW_PATIENCE_S : PATIENCE_S) + ttlS,
+    leaseS: ttlS + standardLease.graceMs / 1000,
     report,
     neighbours: [],
     replicas: 3,
@@ -169,16 +170,12 @@ export async function closeSite({ rig, database, traffic, alerts }: Site) {
   await rig.down();
 }
 
-const clusterFile = (
-  { machines, keyFile }: Rig,
-  { hasPool, hasNeighbours }: Setup,
-  ttlS: number | undefined,
-) => [
+const clusterFile = ({ machines, keyFile }: Rig, { hasPool, hasNeighbours }: Setup, ttlS: number) => [
   'name = "soak"',
   'pool_interval = "10s"',
   ...(hasPool ? [hasNeighbours ? SMALL_POOL_SETTING : POOL_SETTING] : []),
   `ssh.identity = "${keyFile}"`,
-  ...(ttlS === undefined ? [] : [`lease.ttl_ms = ${ttlS * 1000}`]),
+  formatLease({ ...standardLease, ttlMs: ttlS * 1000 }).trimEnd(),
   ...machines.flatMap(({ name, address, kernel }) => [
     "[[machine]]",
     `name = "${name}"`,

@@ -1,5 +1,5 @@
 import { mkdirSync } from "node:fs";
-import { areAllReady, bootstrapCluster, type Cluster } from "../rig/cluster.ts";
+import { areAllReady, type Cluster } from "../rig/cluster.ts";
 import { installPackages } from "../rig/install.ts";
 import { openContainerRig, packRedis } from "../rig/podman.ts";
 import type { Machine, Rig } from "../rig/rig.ts";
@@ -16,13 +16,13 @@ import {
   startUnits,
   watchVisits,
 } from "./seed-000.ts";
-import { headline, outageFigure, say, show, until } from "./telling.ts";
+import { headline, outageFigure, say, show, showBootstrap, until } from "./telling.ts";
 
 // Story 000 on real machines, with its own units: Redis in a Docker container on an NFS mount. A stand-in takes the place of
 // the kernel's NFS client.
 
-/** The lease's end takes 4.5 of it. */
-const AIM_S = 6;
+/** The lease's end takes 13 of it. */
+const AIM_S = 16;
 
 async function raise(): Promise<{ rig: Rig; cluster: Cluster }> {
   headline("Three machines that run nothing but systemd, sshd, Docker, and a stand-in for mount.nfs");
@@ -33,9 +33,7 @@ async function raise(): Promise<{ rig: Rig; cluster: Cluster }> {
   );
   mkdirSync(`${rig.storage.directory}/${exported}`, { recursive: true });
   await Promise.all(rig.machines.map(install));
-  const cluster = await bootstrapCluster(rig, (line, { stdout, stderr }) =>
-    say(`$ ${line}\n${stderr}${stdout}`),
-  );
+  const cluster = await showBootstrap(rig);
   return { rig, cluster };
 }
 

@@ -2,14 +2,14 @@ import { mkdirSync } from "node:fs";
 import type { VolumeView } from "../../../src/features/volumes/routes/contract.ts";
 import { systemClock } from "../../../src/util/clock.ts";
 import type { Visit } from "../demo/counter.ts";
-import { bootstrapCluster, type Cluster, unitFile } from "../rig/cluster.ts";
+import { type Cluster, unitFile } from "../rig/cluster.ts";
 import { installPackages } from "../rig/install.ts";
 import { type Machine, openRig, type Rig } from "../rig/rig.ts";
 import type { Outcome } from "./main.ts";
 import { startMariadb } from "./mariadb.ts";
 import { tellParts } from "./parts.ts";
 import { startProbes } from "./probe.ts";
-import { headline, outageFigure, say, show, until } from "./telling.ts";
+import { headline, outageFigure, say, show, showBootstrap, until } from "./telling.ts";
 import { watchVisits } from "./visits.ts";
 
 // Story 001 on real machines: MariaDB on a volume with three copies. Its machine loses power; the service moves, the copies
@@ -19,8 +19,8 @@ const service = "app-mariadb.service";
 const mount = "mnt-mysql.mount";
 const where = "/mnt/mysql";
 const bricks = "/srv/gluster/mysql";
-/** The lease's end takes 4.5 of it, meanwhile Gluster gives the machine up, and then MariaDB has its recovery. */
-const AIM_S = 8;
+/** The lease's end takes 13 of it, meanwhile Gluster gives the machine up, and then MariaDB has its recovery. */
+const AIM_S = 18;
 /** A file that is being written all the while, as a database's log, is healed in between. */
 const REBUILD_MS_MAX = 300_000;
 
@@ -34,9 +34,7 @@ async function raise(): Promise<{ rig: Rig; cluster: Cluster }> {
     binds: [{ from: "/dev/fuse", to: "/dev/fuse", isReadOnly: false }],
     say,
   });
-  const cluster = await bootstrapCluster(rig, (line, { stdout, stderr }) =>
-    say(`$ ${line}\n${stderr}${stdout}`),
-  );
+  const cluster = await showBootstrap(rig);
   return { rig, cluster };
 }
 

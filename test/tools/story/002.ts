@@ -1,11 +1,11 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { sleep, systemClock } from "../../../src/util/clock.ts";
-import { bootstrapCluster, type Cluster } from "../rig/cluster.ts";
+import type { Cluster } from "../rig/cluster.ts";
 import { installPackages } from "../rig/install.ts";
 import { type Machine, openRig, type Rig } from "../rig/rig.ts";
 import { type Ack, addressesOf, writeByName } from "./group-writer.ts";
 import type { Outcome } from "./main.ts";
-import { headline, outageFigure, say, show, until } from "./telling.ts";
+import { headline, outageFigure, say, show, showBootstrap, until } from "./telling.ts";
 
 // Story 002 on real machines: a redis group that runs itself. Sentinels say who is the master, names follow it, one backup
 // serves all, and from that the group comes back when everything else is gone.
@@ -28,12 +28,7 @@ async function raise(): Promise<{ rig: Rig; cluster: Cluster; directory: string 
   headline("Three machines that run nothing but systemd and sshd, each also a member that answers DNS");
   await installPackages(say);
   const rig = await openRig({ name: process.env["FLOTILLA_RIG"] ?? "story", machines: 3, say });
-  const cluster = await bootstrapCluster(
-    rig,
-    (line, { stdout, stderr }) => say(`$ ${line}\n${stderr}${stdout}`),
-    {},
-    "[dns]\n\n",
-  );
+  const cluster = await showBootstrap(rig, "[dns]\n\n");
   // These machines have no systemd-resolved, which would be pointed at the members: all they ask is in the cluster's zone.
   const resolver = `${rig.machines.map(({ address }) => `nameserver ${address}\n`).join("")}options timeout:1 attempts:2\n`;
   for (const machine of rig.machines)

@@ -2,13 +2,13 @@ import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { sleep, systemClock } from "../../../src/util/clock.ts";
 import type { Visit } from "../demo/counter.ts";
 import { observe } from "../demo/observing.ts";
-import { bootstrapCluster, type Cluster } from "../rig/cluster.ts";
+import type { Cluster } from "../rig/cluster.ts";
 import { installPackages } from "../rig/install.ts";
 import { type Machine, openRig } from "../rig/rig.ts";
 import { mountRootDisk } from "../rig/root-disk.ts";
 import type { Outcome } from "./main.ts";
 import { tellParts } from "./parts.ts";
-import { headline, outageFigure, say, show, until } from "./telling.ts";
+import { headline, outageFigure, say, show, showBootstrap, until } from "./telling.ts";
 
 // Story 004 on real machines: redis keeps its data on its machine's own disk, and loses both. A backup every five seconds
 // is what is left.
@@ -20,7 +20,7 @@ const verify =
   'redis-server --port 0 --unixsocket s --dir "$PWD" --appendonly yes --daemonize yes >/dev/null; ' +
   "until redis-cli -s s PING 2>&1 | grep -q PONG; do sleep 0.1; done; " +
   'echo "$(redis-cli -s s DBSIZE) keys, visits $(redis-cli -s s GET visits)"; redis-cli -s s SHUTDOWN NOSAVE';
-const AIM_S = 10;
+const AIM_S = 20;
 
 /** Renders the units of the story into `directory`, as a user would. */
 async function writeUnits(cluster: Cluster, directory: string): Promise<void> {
@@ -90,9 +90,7 @@ export async function play(): Promise<Outcome> {
   headline("Three machines that run nothing but systemd and sshd, each also a member");
   await installPackages(say);
   const rig = await openRig({ name: process.env["FLOTILLA_RIG"] ?? "story", machines: 3, say });
-  const cluster = await bootstrapCluster(rig, (command, { stdout, stderr }) =>
-    say(`$ ${command}\n${stderr}${stdout}`),
-  );
+  const cluster = await showBootstrap(rig);
   await startUnits(cluster, `${rig.directory}/units`);
 
   headline("Visits are counted, and saved");

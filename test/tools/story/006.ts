@@ -2,22 +2,21 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { addDisks } from "../../e2e/fixtures/local-disks.ts";
 import { postgresqlPackages, postgresqlPrograms } from "../../e2e/fixtures/postgresql.ts";
 import { amcheck, startLedger, TRUST, untilInSync } from "../../e2e/fixtures/replica-set.ts";
-import { bootstrapCluster } from "../rig/cluster.ts";
 import { installPackages } from "../rig/install.ts";
 import { openRig } from "../rig/rig.ts";
 import type { Outcome } from "./main.ts";
-import { headline, outageFigure, say, show } from "./telling.ts";
+import { headline, outageFigure, say, show, showBootstrap } from "./telling.ts";
 
 // Story 006: replicated PostgreSQL on three local disks survives a switchover and a power cut without losing a commit.
 
-const AIM_S = 6;
+const AIM_S = 16;
 
 export async function play(): Promise<Outcome> {
   headline("Three machines with local disks, each also a member");
   await installPackages(say);
   const name = process.env["FLOTILLA_RIG"] ?? "story";
   const rig = await openRig({ name, machines: 3, packages: postgresqlPackages, say });
-  const cluster = await bootstrapCluster(rig);
+  const cluster = await showBootstrap(rig);
   await addDisks(rig, "2G", "ext4");
   const directory = `${rig.directory}/units`;
   const run = (...args: string[]) => show(cluster, directory, ...args);

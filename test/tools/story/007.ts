@@ -25,7 +25,7 @@ import { headline, say, show, until } from "./telling.ts";
 const HOST = "news.example.org";
 const REQUESTS_PER_S = 50;
 const WRITE_EVERY = 10;
-const AIM_S = 7;
+const AIM_S = 17;
 /** A request that takes longer counts towards an outage, even if it succeeds. */
 const SLOW_MS = 2_000;
 /** Bad requests that are further apart belong to separate outages. */

@@ -1,5 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
+import { standardLease } from "../../../src/core/lease/tolerance.ts";
 import {
   currentCopies,
   describeSyncCluster,
@@ -17,7 +18,7 @@ import { headline, say, show, until } from "./telling.ts";
 // Story 009: MariaDB and its uploads on a synchronous volume, through two power cuts, a partition, a move and a restore.
 
 const SERVICE = "shop.service";
-const TTL_MS = 8_000;
+const TTL_MS = standardLease.ttlMs;
 
 const readOrders = (machine: Machine): Promise<string> =>
   machine.exec("bash", `/run/flotilla-files/${SERVICE}/shop.sh`, "list");
@@ -108,7 +109,7 @@ async function playOn(site: SyncCluster): Promise<Outcome> {
 
 export async function play(): Promise<Outcome> {
   headline(
-    `m1 to m3 have their own kernels, which are slow, so the lease lasts ${TTL_MS / 1000} s; m4 is the member`,
+    `m1 to m3 have their own kernels, which are slow; the lease lasts ${TTL_MS / 1000} s; m4 is the member`,
   );
   const name = process.env["FLOTILLA_RIG"] ?? "story";
   const site = await openSyncCluster({ name, packages: [...mariadbPackages, "rclone"], ttlMs: TTL_MS, say });

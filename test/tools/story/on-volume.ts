@@ -2,13 +2,13 @@ import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { detachLeftDevices } from "../../e2e/fixtures/volume-image.ts";
 import type { Visit } from "../demo/counter.ts";
 import type { stores } from "../demo/store.ts";
-import { areAllReady, bootstrapCluster, type Cluster, unitFile } from "../rig/cluster.ts";
+import { areAllReady, type Cluster, unitFile } from "../rig/cluster.ts";
 import { command, tryCommand } from "../rig/command.ts";
 import { installPackages } from "../rig/install.ts";
 import { type Machine, openRig, type Rig } from "../rig/rig.ts";
 import type { Outcome } from "./main.ts";
 import { tellParts } from "./parts.ts";
-import { headline, outageFigure, say, show, until } from "./telling.ts";
+import { headline, outageFigure, say, show, showBootstrap, until } from "./telling.ts";
 import { watchVisits } from "./visits.ts";
 
 // A database on a volume that one machine has at a time. Its machine loses its power, and comes back, still holding the volume.
@@ -26,8 +26,8 @@ export interface Database {
   start(cluster: Cluster): Promise<void>;
 }
 
-/** The lease's end takes 4.5 of it, and the database its recovery. */
-const AIM_S = 6;
+/** The lease's end takes 13 of it, and the database its recovery. */
+const AIM_S = 16;
 
 async function raise({ volume, packages }: Database): Promise<{ rig: Rig; cluster: Cluster; image: string }> {
   headline("Three machines that run nothing but systemd and sshd, each also a member");
@@ -36,9 +36,7 @@ async function raise({ volume, packages }: Database): Promise<{ rig: Rig; cluste
   const rig = await openRig({ name, machines: 3, packages, say });
   const image = `${rig.storage.directory}/volumes/${volume}.img`;
   process.prependListener("exit", () => detachLeftDevices(image));
-  const cluster = await bootstrapCluster(rig, (line, { stdout, stderr }) =>
-    say(`$ ${line}\n${stderr}${stdout}`),
-  );
+  const cluster = await showBootstrap(rig);
   return { rig, cluster, image };
 }
 

@@ -1,5 +1,7 @@
+import { formatLease } from "../../../src/bootstrap/init/lease.ts";
 import { sleep, systemClock } from "../../../src/util/clock.ts";
-import type { Cluster } from "../rig/cluster.ts";
+import { bootstrapCluster, type Cluster } from "../rig/cluster.ts";
+import type { Rig } from "../rig/rig.ts";
 
 const WAIT_MS_MAX = 120_000;
 /** Most questions cost a member a TLS handshake, which slows down what the story waits for. */
@@ -11,6 +13,15 @@ export const say = (line = ""): void => console.log(line);
 
 export const headline = (line: string): void =>
   say(`\n\x1b[1m== ${line}\x1b[0m`.replace(process.stdout.isTTY ? "" : /\x1b\[\d+m/g, ""));
+
+/** Bootstraps a cluster with the lease that `init` writes, and shows the output. */
+export const showBootstrap = (rig: Rig, settings = ""): Promise<Cluster> =>
+  bootstrapCluster(
+    rig,
+    (line, { stdout, stderr }) => say(`$ ${line}\n${stderr}${stdout}`),
+    {},
+    formatLease() + settings,
+  );
 
 /** Runs flotillactl and shows it as on a terminal; `directory` is where it seems to be run. */
 export async function show(cluster: Cluster, directory: string, ...args: string[]): Promise<string> {

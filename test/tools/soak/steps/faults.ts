@@ -146,7 +146,7 @@ export const blip: Step = {
   run: async (turn) => {
     const [{ site, choice }, machine] = [turn, victim(turn)];
     await rig(site, "partition", machine);
-    await wait(site, choice.between(0.5, 7));
+    await wait(site, choice.between(0.5, site.leaseS + 4));
     await rig(site, "heal", machine);
     // A failover may begin just after the network has returned.
     await wait(site, 5);

@@ -8,11 +8,11 @@ import { DB, hasUnitFile } from "../setup.ts";
 import type { Site } from "../site.ts";
 import type { Step, Turn } from "./step.ts";
 
-/** Cuts off the database's machine or all machines, for longer than the default lease. */
+/** Cuts off the database's machine or all machines, for longer than the lease. */
 async function outlast({ site, choice }: Turn, promise: string) {
   const { operator, database, rig } = site;
   const machines = choice.isTrue(0.5) ? [database.primary()] : rig.machines;
-  const seconds = choice.between(3, 12);
+  const seconds = site.leaseS + choice.between(0, 9);
   await awaitWrites(site);
   const home = database.primary();
   const unit = await unitOn(site, home);
