@@ -46,6 +46,8 @@ await_replay="DO \$\$ DECLARE idle int := 0; replayed pg_lsn; BEGIN LOOP
   PERFORM pg_sleep(0.005);
 END LOOP; END \$\$"
 
+write_sealed_role() { write_role 'max_standby_streaming_delay = 0' 'max_standby_archive_delay = 0'; }
+
 seal() {
   case $role in
     standby | detached) ;;
@@ -53,13 +55,34 @@ seal() {
     rebuilding) [ "$is_new_epoch" = no ] || order restart; return ;;
     *) return 0 ;;
   esac
-  write_role 'max_standby_streaming_delay = 0' 'max_standby_archive_delay = 0'
+  write_sealed_role
   if [ "$blocked_by" = server ]; then kill_unit
   elif [ -z "$is_closed" ] && { [ "$is_paused" != t ] || ! needs_higher_limits; }; then seal_by_sql
   # Only a server that has had no primary since its start is certain to receive nothing more.
   elif [ -n "$is_closed" ] && [ -e "$run/isolated" ]; then seal_by_files
   elif [ "$blocked_by" != load ]; then order restart
   fi
+}
+
+# Whether this is the first call of an election, and the files show a standby that accepts connections.
+may_seal_at_once() {
+  [ "$FLOTILLA_DISK" = "$disk" ] && [ "$FLOTILLA_EPOCH" -gt "$promised" ] && [ "$complete" = yes ] && [ ! -e "$run/order" ] &&
+    [ ! -e "$run/rebuilding" ] && [ -e "$PG_DIRECTORY/pgdata/standby.signal" ] && is_ready
+}
+
+# Clients wait during an election, so a healthy standby is sealed in one session, without being examined first. In any other case
+# the role does not become sealed, and `seal` continues.
+seal_at_once() {
+  local answer
+  promised=$FLOTILLA_EPOCH
+  save_state
+  clear_report
+  write_sealed_role
+  answer=$(local_sql 1.5 "DO \$\$ BEGIN IF pg_is_wal_replay_paused() THEN RAISE 'paused'; END IF; END \$\$" "$logical_query" \
+    "$reset_overrides" 'SELECT pg_reload_conf()' 'SET statement_timeout = 1000' "$await_replay" "$server_status" 2>&1) || return 0
+  read_answer "$answer"
+  look_at_logical_slots "$logical_row"
+  if [ "$role" = detached ]; then role=sealed && remember_seal; fi
 }
 
 # A log that cannot be read counts in no election, and is kept when the instance is rebuilt.
@@ -96,7 +119,12 @@ init() {
 }
 
 # standby_names DISK DISK
-standby_names() { for other in "$1" "$2"; do standby_name "$epoch" "$other"; done | sort | paste -sd,; }
+standby_names() {
+  [[ $1 < $2 ]] || set -- "$2" "$1"
+  standby_name "$epoch" "$1"
+  printf ,
+  standby_name "$epoch" "$2"
+}
 
 # require_standbys DISK DISK STATEMENT... admits exactly these two standbys, runs the statements, and repairs the standbys' role.
 require_standbys() {
@@ -126,7 +154,7 @@ promote() {
   save_state
   # Backups are ordered by this number before their time, because the clocks of machines differ.
   echo "$epoch" | dd of="$PG_DIRECTORY.flotilla-stay" oflag=nofollow status=none
-  rm -f "$run/problem"
+  remove_marker problem
   if [ -z "$is_closed" ]; then
     verb_limit=50 require_standbys "$1" "$2" 'SELECT pg_promote(false)' "$(until_sql 'NOT pg_is_in_recovery()')"
     provision 8
@@ -156,9 +184,9 @@ follow() {
   drop_own_logical_slots
   epoch=$FLOTILLA_EPOCH standby_epoch=$FLOTILLA_EPOCH ran_outside=no
   save_state
-  rm -f "$run/problem"
+  remove_marker problem
   write_standby_role "$1"
-  signal_server reload
+  kill -HUP "$postmaster"
   role=standby
 }
 
@@ -169,12 +197,17 @@ flush() {
 }
 
 run_verb() {
-  local is_new_epoch=no began=$EPOCHSECONDS
+  local role='' is_new_epoch=no began=$EPOCHSECONDS
   # `serve` writes the file first, within moments of its start.
   for _ in {1..50}; do [ -s "$run/pid" ] || sleep 0.02; done
   # shellcheck source=/dev/null
   source "$run/settings"
   lock 5
+  if [ "$1" = seal ] && may_seal_at_once; then seal_at_once; fi
+  if [ "$role" = sealed ]; then
+    report
+    return
+  fi
   if [[ $1 != @(promote|follow) ]] || ! recall_seal; then look "$probe"; fi
   : >"$run/sealed"
   if [ "$1" != status ] && [ "$FLOTILLA_DISK" = "$disk" ] && [ "$FLOTILLA_EPOCH" -ge "$promised" ]; then

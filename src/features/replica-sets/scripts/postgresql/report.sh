@@ -47,6 +47,8 @@ clear_report() {
   probe_wait='' is_paused='' is_overridden='' role_digest='' logical_row='' has_own_slots='' slots=''
 }
 
+is_ready() { find_postmaster && [[ $postmaster_status = ready* ]] && [ "$(contents)" = own ]; }
+
 # A sealed server stays as it is until the next call, which therefore need not examine it again while clients wait.
 remember_seal() { echo "$postmaster $promised $position ${has_own_slots:-no} $slots" >"$run/sealed"; }
 
@@ -54,9 +56,8 @@ remember_seal() { echo "$postmaster $promised $position ${has_own_slots:-no} $sl
 recall_seal() {
   local pid sealed_epoch
   clear_report
-  [ -s "$run/sealed" ] && read -r pid sealed_epoch position has_own_slots slots <"$run/sealed" && find_postmaster &&
-    [ "$pid $sealed_epoch" = "$postmaster $FLOTILLA_EPOCH" ] && [[ $postmaster_status = ready* ]] && [ "$(contents)" = own ] &&
-    role=detached has_own_slots=${has_own_slots#no}
+  [ -s "$run/sealed" ] && read -r pid sealed_epoch position has_own_slots slots <"$run/sealed" && is_ready &&
+    [ "$pid $sealed_epoch" = "$postmaster $FLOTILLA_EPOCH" ] && role=detached has_own_slots=${has_own_slots#no}
 }
 
 # look [STATEMENT] runs the statement, which may block, and sets the variables of the report.

@@ -32,7 +32,7 @@ load_state() {
   disk='' promised=0 data='' epoch=0 born='' complete=yes standby_epoch='' ran_outside=no
   [ -e "$PG_DIRECTORY.replica/state" ] || return 0
   # The parent directory may belong to postgres, which can then put links here.
-  line=$(enter "$PG_DIRECTORY.replica"; dd if=state iflag=nofollow status=none)
+  line=$(enter "$PG_DIRECTORY.replica"; exec dd if=state iflag=nofollow status=none)
   [ -n "$line" ] || fail postgresql-state "$PG_DIRECTORY.replica/state is empty or unreadable"
   read -r disk promised epoch complete data born <<<"$line"
   [[ $line != *$'\n'* ]] || read -r ran_outside standby_epoch <<<"${line#*$'\n'}"
@@ -51,6 +51,9 @@ lock() {
   flock ${1:+-w "$1"} 9 || fail postgresql-hung "an earlier call has not ended: the disk may hang"
   load_state
 }
+
+# remove_marker NAME starts no process in the usual case, because clients wait for some callers.
+remove_marker() { [ ! -e "$run/$1" ] || rm -f "$run/$1"; }
 
 birth() { stat -c %.9W "$PG_DIRECTORY/pgdata"; }
 
@@ -131,7 +134,7 @@ primary_at() {
 }
 
 # standby_name EPOCH DISK names a standby and its replication slot. A standby that was not told of an epoch finds no slot in it.
-standby_name() { echo "flotilla_$1_$2"; }
+standby_name() { printf %s "flotilla_$1_$2"; }
 
 # write_role LINE... With a name that no standby has, a server that somebody promotes by hand acknowledges no write.
 write_role() {
@@ -143,6 +146,6 @@ write_role() {
 write_standby_role() {
   local name
   name=$(standby_name "$epoch" "$disk")
-  rm -f "$run/isolated"
+  remove_marker isolated
   write_role "primary_conninfo = '$(primary_at "$1") application_name=$name'" "primary_slot_name = '$name'"
 }
