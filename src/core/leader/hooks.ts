@@ -1,4 +1,5 @@
 import type { Changes, Command } from "../cluster/command.ts";
+import type { View } from "../schedule/view.ts";
 import type { Leader } from "./leader.ts";
 import type { AllowedLoss, MoveConsent, MovingUnits, Preparation } from "./planned-moves.ts";
 
@@ -26,6 +27,8 @@ export interface ControllerHooks {
   ): Promise<MoveConsent>;
   /** Whether a change of this unit can give it a failover target, which is then prepared at once. */
   electsFailoverTarget?(unit: string): boolean;
+  /** The times after which the feature must know that this machine is silent, however long the lease is. */
+  silenceLimitsMs?(view: View, machine: string): readonly number[];
 }
 
 /** Something other than a unit that a start or stop waits for. No unit has such a name. */

@@ -19,6 +19,7 @@ import {
   type Request,
   restartsAfter,
   type SetTask,
+  silenceLimitsMs,
 } from "./decisions/election.ts";
 import { decideHookCall } from "./decisions/hook-calls.ts";
 import { replicaSetOf } from "./decisions/hooks.ts";
@@ -263,6 +264,7 @@ declare module "../../core/leader/leader.ts" {
 export const hooks: ControllerHooks = {
   controllers: [{ name: "replicaSets", watches: ["units"], create: createReplicaSets }],
   restartsAfter: ({ replicaSets }, unit) => replicaSets.restartsAfter(unit),
+  silenceLimitsMs,
   // A primary unit has no failover target until the election has ended, which can be seconds before its lease expires.
   electsFailoverTarget: (unit) => Boolean(templateOfPrimaryUnit(unit)),
 };

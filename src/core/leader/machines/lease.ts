@@ -4,6 +4,7 @@ import type { Decision } from "../../cluster/command.ts";
 import { currentHold } from "../../cluster/leases.ts";
 import { isObeying } from "../../cluster/machines.ts";
 import { awaitedMachines } from "../../cluster/restore.ts";
+import { hooksOf } from "../../feature.ts";
 import { deadlineFor, type LeaseParameters, leaseEndsBy, renewalIntervalMs } from "../../lease/bound.ts";
 import { classFiles, type MachineFile } from "../../lease/machine-files.ts";
 import { isRelevant, type LateRenewal, worstRenewal } from "../../lease/margin.ts";
@@ -246,7 +247,10 @@ function unlessOverdue(
   { clock, view }: LeaderContext,
   onSilence: SilenceListener,
 ): Promise<boolean> {
-  const silenceMs = view.state.lease.ttlMs * SILENCE_PER_TTL;
+  const limitsMs = hooksOf("controller").flatMap(
+    (hooks) => hooks.silenceLimitsMs?.(view, to.inventory.machineId) ?? [],
+  );
+  const silenceMs = Math.min(view.state.lease.ttlMs * SILENCE_PER_TTL, ...limitsMs);
   return new Promise((resolve) => {
     const giveUp = (): void => {
       const message = `no response for ${Math.round(silenceMs)} ms`;

@@ -17,9 +17,10 @@ import { isEmptied, restartDecision } from "../../../core/cluster/placements.ts"
 import type { Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
-import { waitFor } from "../../../core/lease/bound.ts";
+import { defaultLease, waitFor } from "../../../core/lease/bound.ts";
 import { isRunning } from "../../../core/reconcile/plan.ts";
 import { failoverDelayMs } from "../../../core/schedule/exclusive.ts";
+import type { View } from "../../../core/schedule/view.ts";
 import { instancesOf, singleServiceOf } from "../../datasets/options/replica-set.ts";
 import type { ElectionRequest, ReplicaSetRecord } from "../state/replica-sets.ts";
 import {
@@ -310,6 +311,16 @@ const RESTART_HUNG_MS = 30_000;
 /** With PrimaryFencing=standbys, how long a machine may be silent, and how long a new leader waits for it, as shares of the TTL. */
 const SILENCE_PER_TTL = 1 / 3;
 const FIRST_CONTACT_PER_TTL = 1 / 6;
+/** A longer lease must not slow a failover that does not wait for the lease. */
+const shortTtlMs = ({ state }: View): number => Math.min(state.lease.ttlMs, defaultLease.ttlMs);
+
+/** How long each primary with PrimaryFencing=standbys on this machine may be silent. */
+export const silenceLimitsMs = (view: View, machine: string): number[] =>
+  [...view.state.replicaSets.values()].flatMap(({ primary, isLeased }) =>
+    primary !== null && !isLeased && view.placedOn(machine).has(primary)
+      ? [shortTtlMs(view) * SILENCE_PER_TTL + failoverDelayMs(view, primary)]
+      : [],
+  );
 
 /** Whether the primary, or the instance that is being promoted, must be replaced. The task is the reason. */
 function whyFailOver(now: SetSituation, set: ReplicaSetRecord): Verdict<string> {
@@ -387,11 +398,11 @@ function afterSilence(now: SetSituation, { unit, machine: id }: Placement): Verd
   const { ttlMs } = state.lease;
   const sentUntilMs = observed.lease.sentUntilMs();
   // After a planned change of leader, a slow first connection is more likely than a failure.
-  const firstContactMs = machine.granted?.termMs ?? ttlMs * FIRST_CONTACT_PER_TTL;
+  const firstContactMs = machine.granted?.termMs ?? shortTtlMs(now.view) * FIRST_CONTACT_PER_TTL;
   const silentAtMs =
     sentUntilMs === undefined
       ? observed.keptSinceMs + firstContactMs
-      : sentUntilMs - waitFor(ttlMs, now.clockErrors(machine)) + ttlMs * SILENCE_PER_TTL;
+      : sentUntilMs - waitFor(ttlMs, now.clockErrors(machine)) + shortTtlMs(now.view) * SILENCE_PER_TTL;
   const againMs =
     Math.max(silentAtMs + failoverDelayMs(now.view, unit), observed.toleratedUntilMs) - now.nowMs;
   return againMs > 0 ? { againMs } : { task: `machine ${id} does not respond` };

@@ -1,3 +1,4 @@
+import { leaseParameters } from "../../../../../src/core/lease/bound.ts";
 import { requestRollout } from "../../../../../src/features/rollouts/requests.ts";
 import { powerCut, restart } from "../accidents.ts";
 import { replicaSet } from "../themes/replica-sets.ts";
@@ -69,6 +70,29 @@ function lockedOut() {
 
 export const replicaSetScripts = {
   "locked-out": lockedOut(),
+
+  /** PrimaryFencing=standbys is as fast with a long lease as with a short one. */
+  "long-lease": scripted(
+    replicaSet("standbys").units(3),
+    async (tools) => {
+      const { primary, epoch } = await settledSet(tools);
+      const before = epoch();
+      const outage = tools.cutOff(primary, 20_000);
+      await tools.expect(
+        "stuck: the election waits for a share of the lease",
+        () => epoch() !== before,
+        1_500,
+      );
+      await tools.expect(
+        "stuck: the promotion waits for the lease",
+        () => tools.leader().view.state.replicaSets.get("db@.service")?.phase === "active",
+        5_000,
+      );
+      await outage;
+      await settledSet(tools);
+    },
+    { lease: () => leaseParameters({ ttlMs: 30_000 }) },
+  ),
 
   /** A slow primary stays. One that hangs, or that its standbys cannot reach, is replaced. */
   stalls: scripted(replicaSet("lease").units(3), async (tools) => {
