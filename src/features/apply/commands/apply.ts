@@ -32,8 +32,9 @@ import {
   review,
   tellWarnings,
 } from "./review.ts";
+import { addReadOptions, type ReadOptions } from "./sources.ts";
 import { reach } from "./stages.ts";
-import { addReadOptions, type ReadOptions, type Survey, survey } from "./survey.ts";
+import { type Survey, survey } from "./survey.ts";
 import { takeTurn } from "./turn.ts";
 
 interface Options extends ReadOptions, PruneConsent {

@@ -19,6 +19,7 @@ import { isQuadlet, serviceOf } from "../../containers/options.ts";
 import type { PullPolicy } from "../../containers/state.ts";
 import { createBoundary, readTree, type SourceUnit, type Tree } from "./directory.ts";
 import type { DirectorySettings } from "./settings.ts";
+import type { ReadRequest } from "./sources.ts";
 
 /** A directory with a Compose file. */
 export interface ComposeTree {
@@ -44,13 +45,10 @@ export interface ComposeTree {
  * would apply keeps its meaning, unless the file has `x-flotilla`.
  */
 export async function readComposeTree(
-  directory: string,
+  { client, signal }: Pick<Session, "client" | "signal">,
+  { directory, allowPath: allowed = [], rerender: isRerendering = false, unpullable = [] }: ReadRequest,
   found: readonly string[],
   known: readonly UnitView[],
-  allowed: readonly string[],
-  { client, signal }: Pick<Session, "client" | "signal">,
-  isRerendering: boolean,
-  unpullable: readonly string[] = [],
 ): Promise<ComposeTree> {
   const [file = "", ...others] = found;
   const at = join(directory, file);

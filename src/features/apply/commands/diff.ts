@@ -5,7 +5,8 @@ import { openSession } from "../../../cli/session.ts";
 import { isDifferent } from "./describe.ts";
 import { driftOf } from "./repair.ts";
 import { describeReview, printAsJson, refuseSurvey, review, tellWarnings } from "./review.ts";
-import { addReadOptions, type ReadOptions, survey } from "./survey.ts";
+import { addReadOptions, type ReadOptions } from "./sources.ts";
+import { survey } from "./survey.ts";
 
 interface Options extends ReadOptions {
   readonly prune?: boolean;

@@ -15,10 +15,11 @@ import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
 import { summarizeWarnings } from "../../containers/decisions/compose/warnings.ts";
 import { describePlan, planAsJson } from "./describe.ts";
 import type { Tree } from "./directory.ts";
+import { requestCheck, requestDryRun } from "./dry-run.ts";
 import type { Plan } from "./plan.ts";
 import { type Drifts, describeDrift } from "./repair.ts";
 import { requestsOf, type Stage, stagesOf } from "./stages.ts";
-import { requestCheck, requestDryRun, type Survey } from "./survey.ts";
+import type { Survey } from "./survey.ts";
 
 const flags = {
   pruneAll: "--prune-all",

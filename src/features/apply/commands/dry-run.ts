@@ -1,0 +1,42 @@
+import { type AnswerOf, type BodyOf, type Client, heldMsFor } from "../../../api/client/client.ts";
+import { inParts, unitsInParts } from "../../../api/contract/parts.ts";
+import type { CheckAnswer, DryRunRequest } from "../routes/hooks.ts";
+
+/** The effect of submitting these units. Rejects if the submission would be refused. */
+export async function requestCheck(
+  client: Client,
+  request: BodyOf<"POST /v1/units/check">,
+): Promise<CheckAnswer> {
+  const answers: CheckAnswer[] = [];
+  for (const units of unitsInParts(request.units))
+    answers.push(await client.call("POST /v1/units/check", { body: { units }, heldMs: heldMsFor(units) }));
+  return { revision: answers.at(-1)?.revision ?? 0, units: answers.flatMap(({ units }) => units) };
+}
+
+type DryRunAnswer = Omit<AnswerOf<"POST /v1/dry-run">, "revision">;
+
+/** The warnings that these requests would cause. Rejects if one of them would be refused. */
+export async function requestDryRun(client: Client, request: DryRunRequest): Promise<DryRunAnswer> {
+  const answers: DryRunAnswer[] = [];
+  for (const body of dryRunInParts(request))
+    answers.push(await client.call("POST /v1/dry-run", { body, heldMs: heldMsFor(body.units) }));
+  return {
+    units: answers.flatMap(({ units }) => units),
+    missingArtifacts: answers.flatMap(({ missingArtifacts }) => missingArtifacts),
+  };
+}
+
+/** Each batch has the requests about its own units and about units of no batch. It does not see the units of other batches. */
+function dryRunInParts({ units, requests }: DryRunRequest): DryRunRequest[] {
+  const given = new Set(units.map(({ name }) => name));
+  return (units.length === 0 ? [[]] : unitsInParts(units)).map((part) => {
+    const own = new Set(part.map(({ name }) => name));
+    return {
+      units: part,
+      requests: requests.flatMap(({ action, names }) => {
+        const seen = names.filter((name) => own.has(name) || !given.has(name));
+        return inParts(seen, ({ length }) => length).map((some) => ({ action, names: some }));
+      }),
+    };
+  });
+}

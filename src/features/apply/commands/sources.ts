@@ -1,0 +1,151 @@
+// Reads a directory into the definitions that `apply` compares with the cluster's.
+
+import { existsSync } from "node:fs";
+import { basename, join } from "node:path";
+import type { Command } from "commander";
+import { tell } from "../../../cli/output/terminal.ts";
+import type { Session } from "../../../cli/session.ts";
+import { type KnownUnit, type Warning, withText } from "../../../cli/units/resolve.ts";
+import { matchesUnit } from "../../../cli/units/selection.ts";
+import { composeFileNames } from "../../containers/options/compose.ts";
+import { isContainer } from "../../containers/options.ts";
+import type { ComposeTree } from "./compose.ts";
+import { readTree, readUnits, type SourceUnit, type Tree } from "./directory.ts";
+import type { DirectorySettings } from "./settings.ts";
+
+/** The options of `apply` and `diff` that control how the directory is read. */
+export interface ReadOptions {
+  readonly allowPath?: readonly string[];
+  readonly rerender?: boolean;
+  readonly pull?: boolean;
+}
+
+export const addReadOptions = (command: Command): Command =>
+  command
+    .option(
+      "--allow-path <path>",
+      "also read files under this path outside the directory; may be repeated",
+      (path: string, paths: readonly string[] = []) => [...paths, path],
+    )
+    .option("--pull", "look up every image in its registry, whatever its pull_policy")
+    .option(
+      "--rerender",
+      "update units that an earlier release rendered from a shipped template, or whose images it did not pin",
+    );
+
+export interface ReadRequest extends ReadOptions {
+  readonly directory: string;
+  readonly dryRun?: boolean;
+  /** The images to build, because they cannot be pulled. */
+  readonly unpullable?: readonly string[];
+}
+
+export interface Sources {
+  readonly units: readonly SourceUnit[];
+  readonly tree: Tree;
+  readonly compose?: ComposeTree;
+  readonly settings: DirectorySettings;
+  /** The units of the cluster. */
+  readonly known: readonly KnownUnit[];
+  /** The units that keep the rendering of an earlier release. */
+  readonly outdated: readonly string[];
+  readonly warnings: readonly Warning[];
+}
+
+/** An image that has to be built changes the conversion of its project, so the directory is then read again. */
+export async function readSources(session: Session, request: ReadRequest): Promise<Sources> {
+  const unpullable: string[] = [];
+  for (;;) {
+    const sources = await readDefinitions(session, { ...request, unpullable });
+    const result = await withPinnedImages(session, sources, request);
+    if ("units" in result) return result;
+    unpullable.push(...result.unpullable);
+  }
+}
+
+const noSettings: DirectorySettings = { states: [], rendered: [], owns: undefined, warnings: [] };
+
+async function readDefinitions(session: Session, request: ReadRequest): Promise<Sources> {
+  const files = await readFiles(session, request);
+  const { known, tree, compose } = files;
+  const stated = tree.settings === undefined ? noSettings : await readSettingsIn(tree.settings, tree, known);
+  const settings = compose?.withInstances(stated) ?? stated;
+  const definitions = await readUnits(session.client, tree, settings, known, request.rerender ?? false);
+  return { ...files, ...definitions, settings };
+}
+
+/** Loads the conversion only where there is a Compose file. */
+async function readFiles(
+  session: Session,
+  request: ReadRequest,
+): Promise<Pick<Sources, "known" | "tree" | "compose">> {
+  const { directory, allowPath = [] } = request;
+  const listUnits = async () => (await session.client.units({ text: true })).units.map(withText);
+  const found = composeFileNames.filter((name) => existsSync(join(directory, name)));
+  if (found.length === 0) {
+    const [known, tree] = await Promise.all([listUnits(), readTree(directory, allowPath)]);
+    return { known, tree };
+  }
+  const [known, { readComposeTree }] = await Promise.all([listUnits(), import("./compose.ts")]);
+  const compose = await readComposeTree(session, request, found, known);
+  // A build may have taken minutes.
+  return { known: await listUnits(), tree: compose.tree, compose };
+}
+
+/** Loads the schema of the file only where there is one. */
+async function readSettingsIn(
+  path: string,
+  tree: Tree,
+  known: readonly KnownUnit[],
+): Promise<DirectorySettings> {
+  const { readDirectorySettings } = await import("./settings.ts");
+  return readDirectorySettings(
+    path,
+    (earlier, name) =>
+      known.some((unit) => !unit.isDestroyed && matchesUnit(earlier, unit.name)) &&
+      !tree.units.some((file) => matchesUnit(name, basename(file))),
+  );
+}
+
+/** Pins the images of the containers, or returns those that cannot be pulled but can be built. */
+async function withPinnedImages(
+  session: Session,
+  sources: Sources,
+  { directory, rerender = false, pull = false, dryRun = false }: ReadRequest,
+): Promise<Sources | { readonly unpullable: readonly string[] }> {
+  if (!sources.units.some(({ unit }) => isContainer(unit.text))) return sources;
+  const { pinImages } = await import("../../containers/commands/image.ts");
+  const { known, settings, compose } = sources;
+  const warnings = [...sources.warnings];
+  const unpullable: string[] = [];
+  const conversions: ComposeTree[] = [];
+  try {
+    const units = await pinImages(session, sources.units, {
+      known,
+      isUpdating: true,
+      isPulling: pull,
+      pullPolicies: compose?.pullPolicies,
+      isDryRun: dryRun,
+      repinWith: rerender ? undefined : "apply --rerender",
+      warn: (warning) => warnings.push(warning),
+      readCredentials: async () => compose?.tree.read(join(directory, "auth.json")),
+      // The units of a Compose project depend on its images, which are known only once they are pinned.
+      revise: async (pinned) => {
+        const conversion = compose?.withImageVolumes(pinned);
+        if (!conversion) return undefined;
+        conversions.push(conversion);
+        return (await readUnits(session.client, conversion.tree, settings, known, rerender)).units;
+      },
+      onPullFailure: (reference, { message }) => {
+        if (!compose?.buildable?.includes(reference)) return;
+        tell(`Note: ${message}; building it instead`);
+        unpullable.push(reference);
+      },
+    });
+    const revised = conversions.at(-1);
+    return { ...sources, ...(revised && { compose: revised, tree: revised.tree }), units, warnings };
+  } catch (error) {
+    if (unpullable.length === 0) throw error;
+    return { unpullable };
+  }
+}
