@@ -39,13 +39,17 @@ const waiting: Verdict = { kind: "waiting" };
 const reached = (afterMs = 0): Verdict => ({ kind: "reached", afterMs });
 const failed = (afterMs: number, on?: Observed): Verdict => ({ kind: "failed", afterMs, on });
 
+const isDown = ({ active }: Observed): boolean => active === "inactive" || active === "failed";
+
 /** Judges one unit. `machines` are the ids of the machines that are ready, for global units. */
 export function judge(unit: UnitView | undefined, goal: Goal, machines: readonly string[]): Verdict {
   if (goal === "gone") return unit === undefined || !unit.isDestroyed ? reached() : waiting;
   if (unit === undefined || unit.isDestroyed) return failed(0);
   if (goal === "launched" && unit.trial) return waiting;
   if (goal === "launched" && unit.undone) return judgeUndone(unit, machines);
-  if (unit.isGlobal && goal !== "inactive") return judgeGlobal(unit, goal, machines);
+  if (unit.isGlobal && goal === "inactive")
+    return unit.observed.every(isDown) ? reached() : orProblem(unit, waiting);
+  if (unit.isGlobal) return judgeGlobal(unit, goal, machines);
   if (unit.movingTo !== null && (goal === "loaded" || goal === "launched")) return waiting;
   const isLowered = goal === "stopped" || goal === "inactive";
   if (isLowered && unit.reasons.some(({ constraint }) => constraint === "needed"))
@@ -120,9 +124,8 @@ function judgeOn(unit: UnitView, machineId: string, goal: Goal): Verdict {
   const on = observedOn(unit, machineId);
   if (on === undefined) return waiting;
   if (goal === "stopped") {
-    const isDown = on.active === "inactive" || on.active === "failed";
     // A command may write to the data until its repair has ended.
-    return isDown && !unit.repair && unit.current !== "launched" ? reached() : waiting;
+    return isDown(on) && !unit.repair && unit.current !== "launched" ? reached() : waiting;
   }
   if (on.load === "not-found" || on.load === "unknown") return waiting;
   if (on.load !== "loaded") return failed(holdsMs.failed, on);

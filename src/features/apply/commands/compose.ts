@@ -46,7 +46,13 @@ export interface ComposeTree {
  */
 export async function readComposeTree(
   { client, signal }: Pick<Session, "client" | "signal">,
-  { directory, allowPath: allowed = [], rerender: isRerendering = false, unpullable = [] }: ReadRequest,
+  {
+    directory,
+    isPruning,
+    allowPath: allowed = [],
+    rerender: isRerendering = false,
+    unpullable = [],
+  }: ReadRequest,
   found: readonly string[],
   known: readonly UnitView[],
 ): Promise<ComposeTree> {
@@ -80,7 +86,7 @@ export async function readComposeTree(
   );
   if (survey || pulledImages.length > 0)
     conversion = convertIn(directory, file, boundary, { ...cluster, survey, pulledImages });
-  const staged = await stageProject(directory, conversion, present, { client, signal });
+  const staged = await stageProject(directory, conversion, present, { client, signal }, isPruning);
   const listStaged = (): string[] =>
     readdirSync(staged.directory).map((name) => join(staged.directory, name));
   const isStaged = (path: string): boolean => path.startsWith(`${staged.directory}/`);

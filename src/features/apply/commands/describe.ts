@@ -6,8 +6,9 @@ import { inKnownOrder } from "../../containers/decisions/order.ts";
 import { withOtherImage } from "../../containers/decisions/pin.ts";
 import { projectsAmong, servicesAmong } from "../../containers/options/compose.ts";
 import { isQuadlet } from "../../containers/options.ts";
-import { type Change, type Plan, parseKnown } from "./plan.ts";
+import type { Change, Plan } from "./plan.ts";
 import { needsVerification } from "./stages.ts";
+import { inheritedBy, parseKnown } from "./succession.ts";
 
 type Call = (machine: NonNullable<UnitView["machine"]>) => string;
 
@@ -18,10 +19,13 @@ export function describePlan(plan: Plan, call: Call): string[] {
     `${wordFor(change).padEnd(8)} ${change.name}: ${describeChange(change, call)}`,
     ...differenceFor(change, shown).map((line) => `    ${line}`),
   ]);
+  const holders = inheritedBy(plan);
   const removed = plan.removed.map((unit) => {
     const told = [
       unit.machine ? `will be stopped on ${call(unit.machine)}` : [],
-      lossOf(unit, []) ?? [],
+      holders.has(unit)
+        ? `is removed first, because ${holders.get(unit)} takes over`
+        : (lossOf(unit, []) ?? []),
     ].flat();
     return [`removed  ${unit.name}`, ...(told.length > 0 ? [told.join("; ")] : [])].join(": ");
   });
@@ -30,7 +34,8 @@ export function describePlan(plan: Plan, call: Call): string[] {
       `kept     ${name}: ${isReplaced ? `its replacement ${by} is not running` : `required by ${by}`}`,
   );
   const surplus = plan.surplusInstances.map(
-    (name) => `kept     ${name}: no longer listed, and not updated (use --prune to remove)`,
+    (name) =>
+      `kept     ${name}: no longer listed, and not updated${isPruningSafe(plan) ? " (use --prune to remove)" : ""}`,
   );
   const stuck = plan.stuck.map(
     ({ name, reason }) => `stuck    ${name}: the new revision was not kept: ${reason}`,
@@ -117,14 +122,26 @@ function shortDifferenceOf(local: Change["local"], known: Change["known"]): stri
   return [`image: ${images.join(" -> ")}`, ...differenceOf(local, { ...known, text, files })];
 }
 
-function summarize({ changes, removed, stuck, surplus, unchanged }: Plan): string {
+function summarize(plan: Plan): string {
+  const { changes, removed, stuck, unchanged } = plan;
   const words = ["new", "changed", "moved", "state"] as const;
   const counts = words.map((word) => [changes.filter((one) => wordFor(one) === word).length, word] as const);
   const told = [...counts, [removed.length, "removed"] as const, [stuck.length, "stuck"] as const]
     .filter(([count]) => count > 0)
     .map(([count, word]) => `${count} ${word === "state" ? "with a state change" : word}`);
-  const more = surplus.length > 0 ? `; ${surplus.length} not in the directory (use --prune to remove)` : "";
-  return `${[...told, `${unchanged} unchanged`].join(", ")}${more}`;
+  return `${[...told, `${unchanged} unchanged`].join(", ")}${describeSurplus(plan)}`;
+}
+
+/** Pruning is suggested only if all that it would remove is known to be the directory's own. */
+const isPruningSafe = ({ hasOwns, surplus, surplusInstances }: Plan): boolean =>
+  hasOwns || surplus.length === surplusInstances.length;
+
+const adviceOnSurplus = (plan: Plan): string =>
+  isPruningSafe(plan) ? "use --prune to remove" : "list its own units under owns in flotilla.toml";
+
+function describeSurplus(plan: Plan): string {
+  const count = plan.surplus.length - plan.ofOtherProjects.length;
+  return count > 0 ? `; ${count} not in the directory (${adviceOnSurplus(plan)})` : "";
 }
 
 /** The outcome of a plan that partly failed. `causes` maps each skipped unit to the failed unit. */

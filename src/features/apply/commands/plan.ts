@@ -5,14 +5,15 @@ import { differenceOf } from "../../../cli/output/diff.ts";
 import type { Candidate, KnownUnit } from "../../../cli/units/resolve.ts";
 import { isGlob, matchesUnit } from "../../../cli/units/selection.ts";
 import { judge } from "../../../cli/units/wait.ts";
-import { type Catalog, closureOf, createCatalog } from "../../../core/schedule/catalog.ts";
-import { matchGlob } from "../../../core/unit/glob.ts";
+import { type Catalog, closureOf } from "../../../core/schedule/catalog.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
-import { isPart, ownedBy, parseUnit, type Unit } from "../../../core/unit/unit.ts";
+import { isPart, ownedBy } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import { projectOf } from "../../containers/options/compose.ts";
 import type { CheckAnswer } from "../routes/hooks.ts";
 import type { SourceUnit } from "./directory.ts";
 import type { DirectorySettings, StatedUnits } from "./settings.ts";
+import { catalogOf, inheritedBy, parseKnown, replacedBy } from "./succession.ts";
 
 /** The desired state that a directory gives to a unit. */
 interface WantedState {
@@ -127,6 +128,10 @@ export interface Plan {
   readonly surplus: readonly string[];
   /** The surplus units that are instances of a template in the directory. They keep their definitions. */
   readonly surplusInstances: readonly string[];
+  /** The directory states which units are its own. Otherwise a surplus unit may be from another directory. */
+  readonly hasOwns: boolean;
+  /** The surplus or removed units of Compose projects that the directory has only by that default. */
+  readonly ofOtherProjects: readonly UnitView[];
   /** Unchanged units that should be running, but have failed or fit on no machine. */
   readonly down: readonly string[];
   /** Units that failed earlier, and that changed or waiting units need. They have to succeed before those change. */
@@ -155,8 +160,7 @@ export function planApply(
   checked: CheckAnswer["units"],
   { isPruning, isRetrying }: { readonly isPruning: boolean; readonly isRetrying: boolean },
 ): Plan {
-  const catalog = createCatalog();
-  for (const { unit } of units) catalog.set(unit);
+  const catalog = catalogOf(units.map(({ unit }) => unit));
   const inOrder = [...units].sort((a, b) => (a.unit.name < b.unit.name ? -1 : 1));
   const names = inOrder.map(({ unit }) => unit.name);
   refuseUnowned(inOrder, settings.owns);
@@ -208,6 +212,10 @@ export function planApply(
   const awaited = replacedBy({ changes: down, removed: pruned });
   const free = pruned.filter((unit) => !awaited.has(unit));
   const { removed, needed } = removals(free, units, [...present.values()]);
+  refuseKeptHolders(
+    changes,
+    pruned.filter((unit) => !removed.includes(unit)),
+  );
   const replaced = [...awaited].map(([{ name }, by]) => ({ name, by, isReplaced: true as const }));
   const surplus = isPruning ? [] : gone.map(({ name }) => name);
   return {
@@ -216,6 +224,8 @@ export function planApply(
     needed: [...needed, ...replaced],
     surplus,
     surplusInstances: surplus.filter((name) => catalog.get(parseUnitName(name).template ?? "")),
+    hasOwns: settings.owns !== undefined,
+    ofOtherProjects: settings.owns ? [] : ofOtherProjects(gone, units),
     stuck: stuck.map(({ name, local }) => ({ name, reason: failed.get(local.unit.hash) ?? "" })),
     down: down.filter((change) => !change.isSpare).map(({ name }) => name),
     prerequisites,
@@ -224,6 +234,21 @@ export function planApply(
     ),
     unchanged: all.length - changes.length - stuck.length,
   };
+}
+
+function ofOtherProjects(gone: readonly UnitView[], units: readonly SourceUnit[]): UnitView[] {
+  const own = new Set(units.map(({ unit }) => projectOf(unit)));
+  return gone.filter((unit) => projectOf(unit) !== undefined && !own.has(projectOf(unit)));
+}
+
+/** Beside a former holder that stays, a successor would start empty, or write to the same files. */
+function refuseKeptHolders(changes: readonly Change[], kept: readonly UnitView[]): void {
+  for (const [{ name }, successor] of inheritedBy({ changes, removed: kept }))
+    throw new FlotillaError(
+      "prune-refused",
+      `${successor} takes over the address or data of ${name}, which is still needed; nothing was changed`,
+      { hint: `remove the references to ${name}, or run flotillactl destroy ${name}, which keeps the data` },
+    );
 }
 
 function isDown(known: KnownUnit | undefined, desired: DesiredState): boolean {
@@ -279,9 +304,7 @@ function removals(
   present: readonly UnitView[],
 ): Pick<Plan, "removed" | "needed"> {
   if (gone.length === 0) return { removed: [], needed: [] };
-  const catalog = createCatalog();
-  for (const unit of present) catalog.set(parseKnown(unit));
-  for (const { unit } of units) catalog.set(unit);
+  const catalog = catalogOf([...present.map(parseKnown), ...units.map(({ unit }) => unit)]);
   const isGone = new Set(gone.flatMap(({ name }) => [name, ...ownedBy(catalog.get(name))]));
   const usersOf = (name: string) => {
     const names = (other: string) => {
@@ -297,46 +320,6 @@ function removals(
   });
   return { needed, removed: gone.filter(({ name }) => !needed.some((one) => one.name === name)) };
 }
-
-export const parseKnown = ({ name, text = "", files = [] }: UnitView): Unit =>
-  parseUnit(
-    name,
-    text,
-    name,
-    files.map((file) => ({ ...file, text: file.text ?? "" })),
-  );
-
-/** Maps each removed unit, and those that refer to it, to its replacement, if that is not running yet. */
-export function replacedBy({
-  changes,
-  removed,
-}: Pick<Plan, "changes" | "removed">): ReadonlyMap<UnitView, string> {
-  const fresh = changes.filter(({ contents, isDown }) => contents === "new" || isDown);
-  const replacements = new Map<UnitView, string>();
-  for (const old of removed) {
-    const replacement = fresh.find(({ local }) => conflictsWith(local.unit, old));
-    if (replacement) replacements.set(old, replacement.name);
-  }
-  for (const [{ name }, replacement] of replacements)
-    for (const other of removed)
-      if (!replacements.has(other) && other.text?.includes(name)) replacements.set(other, replacement);
-  return replacements;
-}
-
-/** Whether the units exclude each other: by Conflicts=, or by the same command, socket, bus name or mount source. */
-function conflictsWith(unit: Unit, { name, text = "" }: UnitView): boolean {
-  const says = (patterns: readonly string[], other: string) =>
-    patterns.some((pattern) => matchGlob(pattern, other));
-  const claims = claimsIn(text);
-  return (
-    says(unit.fleet.conflicts, name) ||
-    says(parseUnit(name, text).fleet.conflicts, unit.name) ||
-    claimsIn(unit.text).some((claim) => claims.includes(claim))
-  );
-}
-
-const claimsIn = (text: string): string[] =>
-  text.match(/^(ExecStart|Listen\w+|Port|BusName|What)\s*=.*\S/gm) ?? [];
 
 export const needsOf =
   (catalog: Catalog) =>

@@ -13,6 +13,7 @@ import { describeError, FlotillaError } from "../../../util/error.ts";
 import { checkArtifactSources } from "../../artifacts/commands/deliver.ts";
 import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
 import { summarizeWarnings } from "../../containers/decisions/compose/warnings.ts";
+import { projectsAmong } from "../../containers/options/compose.ts";
 import { describePlan, planAsJson } from "./describe.ts";
 import type { Tree } from "./directory.ts";
 import { requestCheck, requestDryRun } from "./dry-run.ts";
@@ -88,7 +89,7 @@ export function refuseBlocked(blocked: readonly BlockedRemoval[]): void {
   const needed = [...new Set(blocked.map(({ flag }) => flag))].join(" ");
   const lines = ["refusing to prune; nothing was changed", ...blocked.map(({ reason }) => `  ${reason}`)];
   throw new FlotillaError("prune-refused", lines.join("\n"), {
-    hint: `check that the checkout is complete, including submodules; if the removal is intended, add ${needed}`,
+    hint: `check that the checkout is complete, including submodules, and that owns in flotilla.toml excludes the units of other directories; if the removal is intended, add ${needed}`,
   });
 }
 
@@ -117,6 +118,10 @@ export async function review(
   const warnings = [
     ...found.warnings,
     ...localWarningsOf(submitted),
+    ...projectsAmong(plan.ofOtherProjects.filter((unit) => plan.removed.includes(unit))).map(({ name }) => ({
+      at: null,
+      message: `--prune removes the project ${name}; to keep it, list this directory's units under owns in flotilla.toml`,
+    })),
     ...plan.degraded.map(({ template, healthy, desired }) => ({
       at: null,
       message: `${healthy} of ${desired} replicas of ${template} are healthy, because a machine is unavailable`,

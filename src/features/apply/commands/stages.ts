@@ -11,7 +11,8 @@ import { type Catalog, closureOf, createCatalog } from "../../../core/schedule/c
 import { parseUnitName } from "../../../core/unit/name.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import type { PlannedRequest } from "../routes/hooks.ts";
-import { type Change, needsOf, type Plan, replacedBy } from "./plan.ts";
+import { type Change, needsOf, type Plan } from "./plan.ts";
+import { inheritedBy, replacedBy } from "./succession.ts";
 
 export const nameOf = ({ name }: { readonly name: string }): string => name;
 
@@ -196,7 +197,9 @@ export const changesOf = (steps: Stage): Change[] => steps.flatMap((step) => ste
 
 /** The removed units that stop first, to make room for new ones. */
 export const displacedBy = (plan: Plan): UnitView[] =>
-  [...replacedBy(plan).keys()].filter(({ desired }) => desired !== "inactive");
+  [...new Set([...replacedBy(plan).keys(), ...inheritedBy(plan).keys()])].filter(
+    ({ desired }) => desired !== "inactive",
+  );
 
 /** The units of a stage that stop first, the steps that change at once, and those that are rolled out. */
 export const divideStage = (stage: Stage): { lowered: Change[]; plain: Stage; rolling: Stage } => ({
@@ -236,8 +239,10 @@ export function requestsOf(plan: Plan, stages: readonly Stage[]): PlannedRequest
     const { submissions, started } = divideSteps(steps);
     return [...submissions.flatMap((group) => request("submit", group)), ...setStates(started)];
   };
+  const holders = inheritedBy(plan);
   return [
     ...request("inactive", displacedBy(plan)),
+    ...request("destroy", [...holders.keys()]),
     ...stages
       .map(divideStage)
       .flatMap(({ lowered, plain, rolling }) => [
@@ -246,6 +251,9 @@ export function requestsOf(plan: Plan, stages: readonly Stage[]): PlannedRequest
         ...rolling.flatMap(({ rolled }) => request("roll", rolled)),
         ...rolling.flatMap((step) => change([step])),
       ]),
-    ...request("destroy", plan.removed),
+    ...request(
+      "destroy",
+      plan.removed.filter((unit) => !holders.has(unit)),
+    ),
   ];
 }

@@ -9,8 +9,9 @@ import { serviceOf } from "../../proxy/options.ts";
 import type { CheckAnswer } from "../routes/hooks.ts";
 import type { SourceUnit, Tree } from "./directory.ts";
 import { requestCheck } from "./dry-run.ts";
-import { isOwned, type Plan, parseKnown, planApply, toCheck } from "./plan.ts";
+import { isOwned, type Plan, planApply, toCheck } from "./plan.ts";
 import { type ReadOptions, readSources, type Sources } from "./sources.ts";
+import { inherits, parseKnown } from "./succession.ts";
 
 export interface Survey {
   readonly plan: Plan;
@@ -29,13 +30,15 @@ export async function survey(
   how: { readonly isPruning: boolean; readonly isRetrying: boolean },
   options: ReadOptions & { readonly dryRun?: boolean } = {},
 ): Promise<Survey> {
-  const sources = await readSources(session, { ...options, directory });
+  const sources = await readSources(session, { ...options, directory, isPruning: how.isPruning });
   const { known, tree, compose } = sources;
   const owns = compose?.ownsOf(sources.settings, sources.units) ?? sources.settings.owns;
   let units = options.rerender ? sources.units : await withEarlierRenderings(sources);
   if (compose) units = compose.withoutTemporaryPaths(units);
   if (how.isPruning) units = withPrunedRoutes(units, known, owns);
-  const checked = await checkUnits(session, units, known);
+  const names = new Set(units.map(({ unit }) => unit.name));
+  const pruned = known.filter(({ name }) => how.isPruning && !names.has(name) && isOwned(name, owns));
+  const checked = await checkUnits(session, units, known, pruned);
   return {
     units,
     tree,
@@ -64,6 +67,7 @@ async function checkUnits(
   { client }: Session,
   units: readonly SourceUnit[],
   known: readonly KnownUnit[],
+  pruned: readonly KnownUnit[],
 ): Promise<CheckAnswer["units"]> {
   const byName = new Map(known.map((unit) => [unit.name, unit]));
   const candidateOf = (local: SourceUnit) => ({
@@ -72,7 +76,12 @@ async function checkUnits(
     local,
   });
   await checkLocalArtifacts(units.map(candidateOf));
-  const submissions = toCheck(units, known).map(candidateOf).map(submissionOf);
+  const holders = pruned.filter(({ isDestroyed }) => !isDestroyed).map(parseKnown);
+  // Only the dry run, which removes the holder first, can validate its successor.
+  const submissions = toCheck(units, known)
+    .map(candidateOf)
+    .filter((candidate) => !holders.some((holder) => inherits(candidate, holder)))
+    .map(submissionOf);
   if (submissions.length === 0) return [];
   return (await requestCheck(client, { units: submissions }).catch(rethrowFor(units))).units;
 }

@@ -30,6 +30,7 @@ export async function stageProject(
   conversion: Conversion,
   known: readonly UnitView[],
   { client, signal }: Pick<Session, "client" | "signal">,
+  isPruning: boolean,
 ): Promise<StagedProject> {
   const { listings, findings: ofArchives } = listArchives(directory, conversion);
   const ofBuilds = conversion.builds.flatMap((build) => [
@@ -40,7 +41,7 @@ export async function stageProject(
     const findings = [...one.findings, ...ofArchives, ...ofBuilds];
     refuseFindings(findings, "error", "missing");
     // Only a complete conversion can be compared.
-    findings.push(...judgeChange(one, known, directory));
+    findings.push(...judgeChange(one, known, directory, isPruning));
     refuseFindings(findings, "error");
     return findings;
   };

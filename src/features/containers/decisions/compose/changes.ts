@@ -13,7 +13,7 @@ interface KnownUnit {
 }
 
 /** The directories of the dataset that a container mounts. Each has a command that prepares it. */
-const dataOf = ({ text = "" }: Pick<KnownUnit, "text">): string[] =>
+export const dataOf = ({ text = "" }: Pick<KnownUnit, "text">): string[] =>
   [...text.matchAll(/^ExecStartPre=\S+ \S+ (?:volume|empty_volume|data_file) "?(.+?)"? --image=/gm)].flatMap(
     ([, path]) => path ?? [],
   );
@@ -23,6 +23,7 @@ export function judgeChange(
   { name: project, files, hasDataset }: Pick<Conversion, "name" | "files" | "hasDataset">,
   known: readonly KnownUnit[],
   at: string,
+  isPruning = false,
 ): Finding[] {
   const wanted = files
     .filter(({ name }) => isQuadlet(name))
@@ -44,7 +45,7 @@ export function judgeChange(
       );
   }
 
-  // A removed unit runs until its successors have started, and a database's lock file does not work between containers.
+  // Without --prune a removed unit keeps running, and a database's lock file does not work between containers.
   const removed = former.filter(({ name }) => !wanted.some((one) => one.name === name));
   const errors = removed.flatMap((old): Finding | [] => {
     const isShared = (path: string): boolean => dataOf(old).includes(path);
@@ -52,8 +53,8 @@ export function judgeChange(
       const before = former.filter((one) => one.name === name).flatMap(dataOf);
       return data.some((path) => isShared(path) && !before.includes(path));
     });
-    if (!heir) return [];
-    const message = `${heir.name} would use ${heir.data.find(isShared)} while ${old.name} still does; first run flotillactl destroy ${old.name}, which keeps the data`;
+    if (!heir || isPruning) return [];
+    const message = `${heir.name} would use ${heir.data.find(isShared)} while ${old.name} still does; use --prune, or first run flotillactl destroy ${old.name}, which keeps the data`;
     return { kind: "error", at, message };
   });
 

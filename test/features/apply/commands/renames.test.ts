@@ -1,0 +1,124 @@
+import * as assert from "uvu/assert";
+import { declaredPaths } from "../../../../src/features/datasets/decisions/data-loss.ts";
+import { workspaceSuite } from "../../../cli/workspace.ts";
+import { fakeGenerator } from "./generator.ts";
+
+const test = workspaceSuite("renames and second directories");
+test.before.each(fakeGenerator);
+test.before.each(({ cluster }) => {
+  for (const { link } of Object.values(cluster.machines))
+    link.lookAhead = async (_mounts, _units, questions) => ({
+      answers: new Map(questions.map((question) => [question, "found"])),
+    });
+});
+
+const service = "[Service]\nExecStart=/bin/app\n";
+const global = "[X-Fleet]\nGlobal=yes\n";
+/** What Podman's generator repeats in the service. Without an image, nothing is pinned. */
+const claim = "[X-Container]\nContainerName=agent\n";
+const prune = "apply d --prune --prune-data --prune-secrets --yes --timeout 15";
+
+/** The directory of each kind of unit, for a given name. */
+const kinds = {
+  "global service": (name) => ({ [`d/${name}.service`]: service + global }),
+  instance: (name) => ({
+    [`d/${name}@.service`]: `${service}[X-Flotilla]\nPort=http:80\n`,
+    "d/flotilla.toml": `start = ["${name}@{1..2}"]`,
+  }),
+  timer: (name) => ({
+    [`d/${name}.service`]: `${service}Type=oneshot\n`,
+    [`d/${name}.timer`]: "[Timer]\nOnCalendar=daily\n",
+  }),
+  mount: (name) => ({
+    [`d/mnt-${name}.mount`]: `[Mount]\nWhat=/dev/sdb\nWhere=/mnt/${name}\n`,
+    "d/db.service": `[Unit]\nRequiresMountsFor=/mnt/${name}\n${service}`,
+  }),
+  "global container": (name) => ({
+    [`d/${name}.container`]: `[Container]\nImage=agent\nContainerName=agent\nExec=${name}\n${global}${claim}`,
+  }),
+  "service with an address": (name) => ({
+    [`d/${name}.service`]: `${service}[X-Flotilla]\nAddress=192.0.2.77/24\n`,
+  }),
+  "service of a project": (name) => ({
+    "d/compose.yaml": `services:
+  proxy: { image: proxy, depends_on: [${name}] }
+  ${name}: { image: web, volumes: ["data:/data"] }
+volumes: { data: {} }`,
+  }),
+  project: (name) => ({
+    "d/compose.yaml": `name: ${name}\nx-flotilla: { address: 192.0.2.77/24 }\nservices:\n  web: { image: web, container_name: web }\n`,
+    "d/flotilla.toml": 'owns = ["former*", "latter*"]',
+  }),
+};
+
+/** The units that are installed on the machines, with their states. */
+const installed = ({ machines }) =>
+  Object.values(machines)
+    .flatMap(({ files, active }) =>
+      [...files.keys()]
+        .flatMap((path) => /system\/(?!flotilla)([^/]+)$/.exec(path)?.[1] ?? [])
+        .map((name) => `${name} ${active.get(name) ?? "inactive"}`),
+    )
+    .sort();
+
+for (const [kind, filesOf] of Object.entries(kinds))
+  test(`a renamed ${kind} takes the place of the former`, async ({ write, remove, run, cluster, units }) => {
+    write(filesOf("former"));
+    await run(0, "apply d");
+    const before = installed(cluster);
+    assert.match(before.join(), "former");
+    remove("d");
+    write(filesOf("latter"));
+    await run(0, prune);
+    assert.equal(installed(cluster), before.map((name) => name.replace("former", "latter")).sort());
+    assert.not.match([...units.keys()].join(), "former");
+  });
+
+for (const [kind, failing] of [
+  ["global container", "latter.service"],
+  ["instance", "latter@1.service latter@2.service"],
+])
+  test(`the former ${kind} returns if its successor fails`, async ({ write, remove, run, cluster }) => {
+    const machines = Object.values(cluster.machines);
+    write(kinds[kind]("former"));
+    await run(0, "apply d");
+    const before = installed(cluster);
+    remove("d");
+    write(kinds[kind]("latter"));
+    for (const { results } of machines)
+      for (const name of failing.split(" ")) results.set(`start ${name}`, "failed");
+    assert.match(await run(1, prune), "Not removed");
+    await cluster.pass(5_000);
+    assert.equal(installed(cluster), before);
+    for (const { results } of machines) results.clear();
+    await run(0, prune);
+  });
+
+test("a renamed service keeps its data", async ({ write, remove, run, cluster }) => {
+  const text = `${service}[X-Flotilla]\nData=/var/lib/app\nDataStandby=yes\n`;
+  const placeOf = (unit) => [cluster.home(unit), declaredPaths(cluster.leader.view, unit)];
+  write({ "d/former.service": text });
+  await run(0, "apply d");
+  const before = placeOf("former.service");
+  remove("d");
+  write({ "d/latter.service": text });
+  const output = await run(0, prune);
+  assert.equal(placeOf("latter.service"), before);
+  assert.match(output, "is removed first, because latter.service takes over");
+});
+
+test("a second directory is not told to prune the first", async ({ write, run }) => {
+  write({
+    "shop/compose.yaml": "services: { web: { image: web } }",
+    "a/a.service": service,
+    "b/b.service": service,
+  });
+  await run(0, "apply shop");
+  assert.match(await run(0, "apply a"), "1 new, 0 unchanged\n");
+  const output = await run(0, "apply b");
+  assert.match(output, /1 not in the directory .*owns/);
+  assert.not.match(output, "--prune");
+  assert.match(await run(7, "apply b --prune --dry-run"), /Warning: .*the project shop.*owns/);
+});
+
+test.run();
