@@ -80,6 +80,9 @@ const POLL_MS = 50;
 /** After a change of leader, the machines have to be listed again. Clients wait 30 s for an answer. */
 const REQUIRE_MS = 20_000;
 
+/** How long a new leader may take to reach its first machine, for example after the machines were fenced and have rebooted. */
+const CONNECT_MS_MAX = 180_000;
+
 const hints: Readonly<Record<string, string>> = {
   "artifact-failed": "repair the machine and repeat the command, or exclude it with MachineMetadata=",
   "artifact-no-space": "free some space, or exclude the machine with MachineMetadata=",
@@ -133,6 +136,8 @@ export async function deliverArtifacts(
   const untilMs = clock.now() + limitMs;
   for (; ; await pause()) {
     await artifacts.uses.keepReserved(() => untilAnyReachable(leader));
+    // A former leader has no connections either. Its error makes the client ask the next one.
+    if ([...leader.controllers.values()].every(({ phase }) => phase === "away")) await leader.confirm();
     const deliveries = [...byHash].flatMap(([hash, uses]) => deliveriesOf(leader, hash, uses));
     const isSettled = deliveries.every(({ pending }) => pending.length === 0);
     if (isSettled) for (const [hash, uses] of byHash) await expectRunnable(leader, hash, uses);
@@ -167,7 +172,7 @@ async function expectRunnable(
 
 /** One entry for the artifact, or one for each of its files that has to be uploaded. */
 function deliveriesOf(
-  { artifacts, view, controllers }: Leader,
+  { artifacts, view, controllers, situation }: Leader,
   hash: string,
   uses: readonly ArtifactUse[],
 ): Delivery[] {
@@ -186,6 +191,9 @@ function deliveriesOf(
   const holders = reachable.filter((machine) => uses.some((use) => mustStore(facts, use, machine)));
   if (lacking.length > 0) {
     const target = holders[0] ?? reachable[0];
+    const { nowMs, electedMs } = situation();
+    if (!target && controllers.size > 0 && nowMs - electedMs < CONNECT_MS_MAX)
+      return [{ hash, uploadTo: null, pending: [...controllers.keys()] }];
     if (!target)
       throw new FlotillaError("artifact-missing", "no machine is available to store the artifact", {
         hint: "see flotillactl list-machines, and repeat the command when a machine is ready",

@@ -71,7 +71,11 @@ const routes = [
       if (offset + raw.length > size)
         throw new FlotillaError("request-invalid", "the piece ends after the end of the file");
       artifacts.uses.reserve(hash);
-      const refuse = (error: unknown) => Promise.reject(refusalOf(error, machine));
+      const refuse = async (error: unknown): Promise<never> => {
+        // The end of a term closes all connections, and the next leader continues.
+        await leading.leader.confirm();
+        throw refusalOf(error, machine);
+      };
       if (upload !== undefined) {
         if (await uploads.add({ id: upload, hash, size, machine }, offset, raw).catch(refuse))
           return { upload };

@@ -22,6 +22,7 @@ async function open() {
 test("a delivery waits while the leader reconnects to all machines, but not for ever", async () => {
   for (const isBack of [true, false]) {
     const { leader, pass, cutOff } = await open();
+    await pass(180_000);
     const reconnect = cutOff("m1");
     await pass(100);
     const result = deliverArtifacts(leader, given, 1_000).then(([first]) => `to ${first!.uploadTo}`, String);
@@ -30,6 +31,20 @@ test("a delivery waits while the leader reconnects to all machines, but not for 
     await pass(20_000);
     assert.match(await result, isBack ? "to m1" : "no machine is available");
   }
+});
+
+test("a change of leader does not end a delivery", async () => {
+  const { leader, pass, cutOff, consensus } = await open();
+  cutOff("m1");
+  await pass(100);
+  const deliver = async () => {
+    const result = deliverArtifacts(leader, given, 1_000).catch(({ code }) => code);
+    await pass(20_000);
+    return result;
+  };
+  assert.equal(await deliver(), [{ hash, uploadTo: null, pending: ["m1"] }]);
+  consensus.confirmLeadership = async () => ({ term: 3 });
+  assert.is(await deliver(), "leadership-lost");
 });
 
 test("an artifact that is not stored is called by its name", async () => {
