@@ -95,6 +95,8 @@ export const order: Order = {
     "applies",
     "repairs",
     "pools",
+    "readiness",
+    "standbyCandidates",
   ],
   options: [
     "Exclusive",

@@ -274,6 +274,7 @@ export function findProblems(cluster: ClusterView, nowMs: number = Date.now()): 
     ...cluster.units.flatMap((unit) => portProblem(unit) ?? []),
     ...cluster.units.flatMap((unit) => claimProblem(unit) ?? []),
     ...cluster.units.flatMap((unit) => reachabilityProblem(unit) ?? []),
+    ...cluster.units.flatMap((unit) => failoverProblem(unit) ?? []),
     ...cluster.units.flatMap((unit) => [...proxyProblems(unit, nowMs)]),
     ...volumes.flatMap((volume) => volumeProblem(volume) ?? []),
   ]
@@ -284,6 +285,11 @@ export function findProblems(cluster: ClusterView, nowMs: number = Date.now()): 
 function reachabilityProblem({ name: unit, machine, portWarning: detail }: UnitView): Problem | undefined {
   if (detail === undefined) return undefined;
   return problem("port-unreachable", "may be unreachable", { unit, machine: machine ?? undefined, detail });
+}
+
+function failoverProblem({ name: unit, failoverObstacle: detail }: UnitView): Problem | undefined {
+  if (detail === undefined) return undefined;
+  return problem("failover-blocked", "would not survive the loss of its machine", { unit, detail });
 }
 
 export function countReplicas(units: Iterable<UnitView>): ReadonlyMap<string, ReplicaSet> {

@@ -47,6 +47,7 @@ export const problemKinds = {
   "certificate-expired": "critical",
   "certificate-expiring": "warning",
   "data-unprotected": "warning",
+  "failover-blocked": "warning",
   "process-escaped": "critical",
   "wal-archive-failing": "critical",
   "backup-failed": "warning",
@@ -83,6 +84,10 @@ export const problem = (kind: ProblemKind, summary: string, more: Partial<Proble
 });
 
 export const needsAttention = ({ severity }: Problem): boolean => severity !== "info";
+
+/** A blocked failover is a forecast, for which `ready` fails. The health of the cluster is about the present. */
+export const affectsHealth = (found: Problem): boolean =>
+  needsAttention(found) && found.kind !== "failover-blocked";
 
 export const describeProblem = ({ unit, summary, detail }: Problem): string =>
   `${unit === undefined ? "" : `${unit} `}${summary}${detail ? `: ${detail}` : ""}`;

@@ -325,6 +325,10 @@ export const unitView = z.strictObject({
     .describe("the unit's template, if its instances are interchangeable and run on separate machines"),
   replication: replicationView.optional(),
   proxy: proxyView.optional(),
+  failoverObstacle: z
+    .string()
+    .optional()
+    .describe("why a failover of the unit's group would fail; only one unit of a group has it"),
   portWarning: z.string().optional().describe("why other machines cannot reach a port of the running unit"),
   runsOnce: z.literal(true).optional().describe("true for a job, which is inactive after it has succeeded"),
   failoverDelayMs: z.number().optional().describe("the unit's effective FailoverDelay=, if any"),

@@ -46,6 +46,7 @@ const statuses: Readonly<Record<string, number>> = {
   "upload-lost": 409,
   "port-taken": 409,
   "claim-taken": 409,
+  "start-impossible": 409,
   "not-well": 409,
   "data-loss": 409,
   "data-not-waiting": 409,

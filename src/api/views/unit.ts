@@ -209,6 +209,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
   const step = pendingFor(leader, name, outlooks, move);
   const isOrdered = step !== null && typeof step !== "string";
   const pending = isOrdered ? `after ${leader.startOrder.describe(step.after)}` : step;
+  const obstacle = leader.view.failoverObstacles?.get(name);
   const cost = leader.snapshotCosts.ifHigh(name);
   // In Node 20 a spread with more keys after it took half the time of a listing (measured).
   return Object.assign(agreed, traitsOf(leader.view, name), {
@@ -223,6 +224,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
     endpoints: endpointsOf(leader.view, name),
     replication: replicationOf(leader, name),
     proxy: proxyOf(leader, name),
+    failoverObstacle: placement && obstacle?.isLasting ? obstacle.message : undefined,
     portWarning: leader.publishedPorts.warningOf(name) ?? leader.healthChecks.warningOf(name),
     syncVolume: leader.syncVolumes.statusOf(name),
     repair: state.repairs.get(name)?.phase,

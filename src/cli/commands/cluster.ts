@@ -11,7 +11,7 @@ import {
 } from "../../api/contract/health.ts";
 import type { MachinesAnswer } from "../../api/contract/machine.ts";
 import type { MemberView } from "../../api/contract/member.ts";
-import { describeProblem, needsAttention, type Problem } from "../../api/contract/problem.ts";
+import { affectsHealth, describeProblem, type Problem } from "../../api/contract/problem.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { projectsAmong, servicesAmong } from "../../features/containers/options/compose.ts";
 import { findContext, readContexts, writeContexts } from "../connection/contexts.ts";
@@ -41,7 +41,10 @@ export function define(cluster: Command): void {
   cluster
     .command("status")
     .description("show the health of the cluster and its problems")
-    .option("--check", "exit with status 1 if there is a critical problem or a warning")
+    .option(
+      "--check",
+      "exit with status 1 if there is a critical problem, or a warning other than failover-blocked",
+    )
     .option("--json", "print the result as JSON")
     .action(async ({ check, json }: { readonly check?: boolean; readonly json?: boolean }, self: Command) => {
       const status = await askForStatus((await openSession(self)).client);
@@ -134,7 +137,7 @@ export function statusOf(
     units: count(units.filter(isLaunched), isHealthy),
     replicas: [...countReplicas(units).values()],
     ...(projects.length > 0 && { projects }),
-    isHealthy: !findings.some(needsAttention),
+    isHealthy: !findings.some(affectsHealth),
     problems: findings.map((problem) => asInLists(problem, cluster) ?? describeProblem(problem)),
     findings,
   };

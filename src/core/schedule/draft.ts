@@ -36,6 +36,7 @@ export function* draftOf({ state, catalog, placedOn, ...view }: View): InPieces<
   };
   const draft = createView(copy.state, never, own);
   for (const [unit, ports] of view.listening) draft.listening.set(unit, ports);
+  for (const [unit, machines] of view.obstructed) draft.obstructed.set(unit, machines);
   const begin = (): void => {
     for (const key of ["standby", "preparing", "arriving"] as const) {
       draft[key].clear();

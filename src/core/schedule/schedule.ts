@@ -196,17 +196,19 @@ interface Ranking {
 }
 
 /**
- * Ranks the machines by, in order: fewest failures of these units, highest score from the features, the previous machine of
- * sticky units, fewest instances of the same templates (by SpreadBy=, then by machine), no data of a rival, and lowest load.
- * The id breaks ties, so that every member would make the same choice.
+ * Ranks the machines by, in order: fewest failures of these units, no known obstacle to their start, highest score from the features,
+ * the previous machine of sticky units, fewest instances of the same templates (by SpreadBy=, then by machine), no data of a rival,
+ * and lowest load. The id breaks ties, so that every member would make the same choice.
  */
 export function rank(view: View, units: readonly string[]): Ranking {
   const [homes, standby, spread] = [homesOf(view, units), standbyLoads(view), spreads(view, units)];
   const siblingsOn = siblings(view, units);
   const [scores, contested] = [scoresOf(view, units), machinesOfRivals(view, units)];
+  const obstructed = obstructedMachines(view, units);
   const ranked = [...view.state.machines.values()].map((machine) => ({
     machine,
     failures: failuresOn(view, units, machine.id),
+    isObstructed: Number(obstructed.has(machine.id)),
     score: scores.get(machine.id) ?? 0,
     isHome: Number(homes.has(machine.id)),
     spread: spread.of(machine),
@@ -218,6 +220,7 @@ export function rank(view: View, units: readonly string[]): Ranking {
   ranked.sort(
     (a, b) =>
       a.failures - b.failures ||
+      a.isObstructed - b.isObstructed ||
       b.score - a.score ||
       b.isHome - a.isHome ||
       a.spread - b.spread ||
@@ -232,6 +235,15 @@ export function rank(view: View, units: readonly string[]): Ranking {
   const [first = { siblings: 0, load: 0 }] = ranked;
   const isSpread = ranked.some(({ siblings, load }) => siblings > first.siblings && load < first.load);
   return { inOrder, basis: { kind: isSpread ? "instances" : "load" } };
+}
+
+/** A finding may be outdated, so it keeps no unit from returning to the machine that has its files. */
+function obstructedMachines(view: View, units: readonly string[]): ReadonlySet<string> {
+  const machines = new Set(units.flatMap((unit) => [...(view.obstructed.get(unit) ?? [])]));
+  if (machines.size === 0) return machines;
+  const withData = units.map((unit) => firstAnswer((hooks) => hooks.dataMachine?.(view, unit)));
+  for (const id of [...homesOf(view, units), ...withData]) if (id !== undefined) machines.delete(id);
+  return machines;
 }
 
 function scoresOf(view: View, units: readonly string[]): ReadonlyMap<string, number> {

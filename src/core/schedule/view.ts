@@ -18,6 +18,8 @@ export interface View {
   lastClaims(unit: string): readonly Claim[];
   /** By unit and TCP port, the IP addresses on which this leader last saw it listen. */
   readonly listening: Map<string, ReadonlyMap<number, readonly string[]>>;
+  /** By unit, the machines on which this leader last found something that its start needs to be missing. */
+  readonly obstructed: Map<string, ReadonlySet<string>>;
   readonly tally: Tally;
   /** The failover target of each unit of a suspect machine. */
   readonly standby: Map<string, string>;
@@ -46,6 +48,7 @@ export function createView(
   const expected = new Map<string, string>();
   const claims = new Map<string, readonly Claim[]>();
   const listening: View["listening"] = new Map();
+  const obstructed: View["obstructed"] = new Map();
   const lastClaims = (unit: string) => claims.get(unit) ?? [];
 
   const locate = (name: string): void => {
@@ -54,6 +57,7 @@ export function createView(
     if (machine === undefined) claims.delete(name);
     else claims.set(name, catalog.get(name)?.claims ?? lastClaims(name));
     if (machine === undefined && !state.units.has(name)) listening.delete(name);
+    if (!state.units.has(name)) obstructed.delete(name);
     const before = machineOf.get(name);
     if (before === machine) return;
     if (before !== undefined) byMachine.get(before)?.delete(name);
@@ -94,6 +98,7 @@ export function createView(
     homeOf,
     lastClaims,
     listening,
+    obstructed,
     tally,
     expect,
     update,

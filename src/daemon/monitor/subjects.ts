@@ -64,7 +64,7 @@ function isStoppedByUser(unit: UnitView, group: readonly UnitView[]): boolean {
 
 export function subjectsOf(
   { units, machines }: ClusterView,
-  { state, catalog }: View,
+  { state, catalog, failoverObstacles }: View,
   wallMs: number,
 ): Subjects {
   const views = new Map(units.map((unit) => [unit.name, unit]));
@@ -148,6 +148,9 @@ export function subjectsOf(
       );
     },
     isKnownGood: (name, topic) => {
+      // A new leader reports an obstacle only once it has seen it last.
+      if (topic === "failover-blocked")
+        return unitsOf(name).every((unit) => failoverObstacles?.has(unit.name) === false);
       const host = machines.find((machine) => callMachine(machine) === name);
       if (topic !== OUTAGE)
         return host

@@ -2,7 +2,7 @@ import type { CommandOf } from "../../core/cluster/command.ts";
 import type { Desired, UnitRecord } from "../../core/cluster/state.ts";
 import { type Outcome, outcomesOf } from "../../core/cluster/units.ts";
 import type { Leader } from "../../core/leader/leader.ts";
-import { asIf, refuseUnloadable } from "../../core/leader/requests/checks.ts";
+import { asIf, refuseUnloadable, refuseUnstartable } from "../../core/leader/requests/checks.ts";
 import { type GivenUnit, mapInTurns } from "../../core/leader/requests/given-unit.ts";
 import { divideSubmission } from "../../core/leader/requests/large-submissions.ts";
 import {
@@ -18,6 +18,7 @@ import { orphans } from "../../core/schedule/wanted.ts";
 import { isLiveChange } from "../../core/unit/live-change.ts";
 import { parseUnit, type Unit } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
+import { isContainer } from "../containers/options.ts";
 import { dataDelayFields } from "../datasets/state/delay.ts";
 import { planRelease } from "../rollouts/requests.ts";
 
@@ -47,8 +48,10 @@ export async function dryRun(
   };
   const units: Submitted[] = [];
   let bytes = 0;
+  await refuseUnstartable(leader, [], replacedInPlace(view, requests));
   for (const { action, names } of requests) {
     await new Promise(setImmediate);
+    if (action === "roll" || action === "submit") await refuseUnstartable(leader, names.map(definitionOf));
     if (action === "destroy") copy.destroy(checkedDestroyCommand(view, names).names);
     else if (action === "roll") {
       const release = await planRelease(leader, names.map(definitionOf), false);
@@ -71,6 +74,18 @@ export async function dryRun(
   }
   if (bytes > 0) expectSpace(bytes);
   return units;
+}
+
+/** The containers that stop for a successor on the same machine. If they could not start there, neither can that. */
+function replacedInPlace({ catalog }: View, requests: readonly PlannedRequest[]): string[] {
+  const namesFor = (wanted: PlannedRequest["action"]) =>
+    requests.flatMap(({ action, names }) => (action === wanted ? names : []));
+  const destroyed = new Set(namesFor("destroy"));
+  const staysInPlace = (name: string): boolean =>
+    catalog.globals.has(name) || catalog.group(name).some((peer) => !destroyed.has(peer));
+  return namesFor("inactive").filter(
+    (name) => destroyed.has(name) && isContainer(catalog.get(name)?.text ?? "") && staysInPlace(name),
+  );
 }
 
 /** A view whose units and placements can be changed. It shares the rest of the state, which the checks only read. */

@@ -102,12 +102,14 @@ async function ready(given: string | undefined, { unit, look, json }: Options, s
   output({ json }, answer, () => describeReady(answer, clock.wall()));
   if (!look && !json)
     tell("Not checked, because of --no-look: programs, users, mounts and free space on the machines");
-  const { lateBackups, badBackups, problems } = answer;
-  if (
-    problems.some(({ severity }) => severity === "critical") ||
-    lostIn(answer).size + lateBackups.length + badBackups.length > 0
-  )
-    process.exitCode = exitCodes.failed;
+  if (lostIn(answer).size > 0 || otherFailureOf(answer) !== undefined) process.exitCode = exitCodes.failed;
+}
+
+/** Why `ready` fails even if every service has a failover target. */
+function otherFailureOf({ problems, lateBackups, badBackups }: ReadyAnswer): string | undefined {
+  if (badBackups.length > 0) return "a snapshot failed verification";
+  if (problems.some(({ severity }) => severity === "critical")) return "the cluster has a critical problem";
+  return lateBackups.length > 0 ? "a snapshot is overdue" : undefined;
 }
 
 function defineReady(command: Command): void {
@@ -179,10 +181,9 @@ export function describeReady(answer: ReadyAnswer, nowMs: number): string[] {
   const names = [...groups].flatMap(([first, name]) =>
     lost.has(first) ? [name.includes(",") && !name.endsWith(")") ? `(${name})` : name] : [],
   );
-  const isPartial = machines.some((machine) => machine.groups.some(({ unchecked }) => unchecked?.length));
   const empty = machines.filter((machine) => machine.groups.length === 0 && machine.stops.length === 0);
   return [
-    `${summarize(answer, groups.size, names)}${names.length === 0 && isPartial ? ", as far as could be checked" : ""}`,
+    summarize(answer, groups.size, names),
     ...otherProblems(answer).map(
       (problem) => `${problem.severity === "critical" ? "Critical" : "Warning"}: ${describeProblem(problem)}`,
     ),
@@ -221,17 +222,25 @@ export function describeReady(answer: ReadyAnswer, nowMs: number): string[] {
 function otherProblems({ problems, waiting, failing }: ReadyAnswer): Problem[] {
   const shown = new Set([...waiting, ...failing].flatMap(({ units }) => units));
   const hasSection = ({ kind, unit = "" }: Problem) =>
-    shown.has(unit) || ["backup-late", "backup-invalid", "data-unprotected"].includes(kind);
+    shown.has(unit) ||
+    ["backup-late", "backup-invalid", "data-unprotected", "failover-blocked"].includes(kind);
   return problems.filter((problem) => needsAttention(problem) && !hasSection(problem));
 }
 
-function summarize({ machines, badBackups }: ReadyAnswer, total: number, lost: readonly string[]): string {
+function summarize(answer: ReadyAnswer, total: number, lost: readonly string[]): string {
+  const { machines } = answer;
   const [only, another] = machines;
   const what = only && !another ? `the loss of ${shortName(only.machine)}` : "the loss of any one machine";
-  if (total === 0) return `No running service would be affected by ${what}`;
+  // With the name of one machine, the services that stop on the others are not counted.
+  if (lost.length === 0 && lostIn(answer).size > 0)
+    return `Not ready for ${what}: the cluster would lose quorum`;
   if (lost.length > 0)
     return `${lost.length} of ${total} services would not survive ${what}: ${someOf(lost, NAMED_MAX)}`;
-  const doubt = badBackups.length > 0 ? ", unless a failover needs a backup that failed verification" : "";
+  const failure = otherFailureOf(answer);
+  if (failure !== undefined) return `Not ready for ${what}: ${failure}`;
+  if (total === 0) return `No running service would be affected by ${what}`;
+  const isPartial = machines.some(({ groups }) => groups.some(({ unchecked }) => unchecked?.length));
+  const doubt = isPartial ? ", as far as could be checked" : "";
   return `${total === 1 ? "The only service would survive" : `All ${total} services would survive`} ${what}${doubt}`;
 }
 

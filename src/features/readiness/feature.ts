@@ -1,9 +1,11 @@
 import type { Feature } from "../../core/feature.ts";
 
-/** `ready` and `why`: what the loss of a machine would do, and why a unit is where it is. */
+/** `ready` and `why`: what the loss of a machine would do, and why a unit is where it is. The leader makes the same checks. */
 export const readiness: Feature = {
   name: "readiness",
   scripts: () => import("./scripts.ts"),
+  controller: () => import("./controller/hooks.ts"),
+  requests: () => import("./requests.ts"),
   routes: () => import("./routes.ts"),
   commands: [
     {

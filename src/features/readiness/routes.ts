@@ -51,8 +51,8 @@ import { isInSync } from "../datasets/decisions/replica-set.ts";
 import { transferView, viewTransfers } from "../datasets/routes/transfers.ts";
 import { replicaSetOf } from "../replica-sets/decisions/hooks.ts";
 import { machineWarnings } from "../sync-volumes/decisions/status.ts";
-import { inspectTargets, type TargetInspections } from "./controller.ts";
-import { type GroupLoss, type Loss, simulateLoss } from "./decisions.ts";
+import { inspectTargets, type TargetInspections } from "./controller/inspection.ts";
+import { type GroupLoss, type Loss, simulateLoss } from "./decisions/loss.ts";
 
 export const whyAnswer = z.strictObject({
   revision,

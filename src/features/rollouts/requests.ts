@@ -4,7 +4,7 @@ import { hooksOf } from "../../core/feature.ts";
 import { servingStatusOn } from "../../core/leader/decisions/status.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { resultOf } from "../../core/leader/propose.ts";
-import { asIf, refuseUnloadable } from "../../core/leader/requests/checks.ts";
+import { asIf, refuseUnloadable, refuseUnstartable } from "../../core/leader/requests/checks.ts";
 import { type GivenUnit, isChange, mapInTurns, readGiven } from "../../core/leader/requests/given-unit.ts";
 import type { RequestHooks } from "../../core/leader/requests/hooks.ts";
 import {
@@ -86,14 +86,17 @@ export async function requestRollout(
   const first = view.state.answers.get(key);
   if (first) return { name: nameIn(first), units: [] };
   if ("units" in request) expectSpace(0);
-  if ("restart" in request)
+  if ("restart" in request) {
+    await refuseUnstartable(leader, [], request.restart);
     return inTurn(async () => ({
       name: nameIn(await propose(rollingRestartCommand(leader, request.restart), key)),
       units: [],
     }));
+  }
   const given = "units" in request ? request.units : request.rollback.map((unit) => formerUnit(view, unit));
   await refuseUnloadable(leader, given);
   for (const { beforeSubmit } of hooksOf("requests")) if (beforeSubmit) await beforeSubmit(leader, given);
+  await refuseUnstartable(leader, given);
   return inTurn(async () => {
     const { command, units } = await planRelease(
       leader,

@@ -194,7 +194,9 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     },
     checkRouting: async () => [],
     lookAhead: async (mounts, units, questions) => {
-      done.push(`look ahead ${mounts.map(({ unit }) => unit).join(" ")}`.trim());
+      // The leader asks questions in the background, whatever a test does.
+      if (mounts.length + units.length > 0)
+        done.push(`look ahead ${mounts.map(({ unit }) => unit).join(" ")}`.trim());
       return {
         problems: new Map(
           mounts

@@ -66,7 +66,9 @@ for (const [cause, spoil, repair, reason] of [
     await untilActiveOn(fit);
     await unfit.exec("sh", "-ec", repair);
     assert.equal(await scene.whereActive(unit), [fit.name]);
-    await untilEvent(reason);
+    // One of the leader's own checks may have found the full /run in time.
+    const { stays } = JSON.parse(await expect("why", unit, "--json"));
+    if (cause !== "a full /run" || stays[0].machine.id !== home.machineId) await untilEvent(reason);
     home.heal();
     await scene.untilWhole();
   });

@@ -6,7 +6,7 @@ import { viewUnit } from "../../../src/api/views/unit.ts";
 import { wantedOn } from "../../../src/core/reconcile/wanted.ts";
 import { draftOf } from "../../../src/core/schedule/draft.ts";
 import { parseUnit } from "../../../src/core/unit/unit.ts";
-import { simulateLoss } from "../../../src/features/readiness/decisions.ts";
+import { simulateLoss } from "../../../src/features/readiness/decisions/loss.ts";
 import { leading } from "../../core/leader/leading.ts";
 import { finish } from "../../finish.ts";
 

@@ -2,7 +2,7 @@ import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { draftOf, type InPieces } from "../../../src/core/schedule/draft.ts";
-import { simulateLoss } from "../../../src/features/readiness/decisions.ts";
+import { simulateLoss } from "../../../src/features/readiness/decisions/loss.ts";
 import { leading } from "../../core/leader/leading.ts";
 
 /** All of the work at once. */

@@ -7,7 +7,7 @@ import { parseUnit } from "../../../src/core/unit/unit.ts";
 import { datasetInVolume } from "../../../src/features/datasets/options/data.ts";
 import { derivedUnitsFor } from "../../../src/features/datasets/scripts/derived-units.ts";
 import { planRebalance } from "../../../src/features/maintenance/decisions.ts";
-import { simulateLoss } from "../../../src/features/readiness/decisions.ts";
+import { simulateLoss } from "../../../src/features/readiness/decisions/loss.ts";
 import { chooseMachine } from "../../../src/features/sync-volumes/decisions/volume.ts";
 import { testCluster } from "../../core/cluster/state.ts";
 import { leading } from "../../core/leader/leading.ts";

@@ -27,6 +27,8 @@ export const isPlanned = (step: string) => plannedSteps.includes(step);
 const AFTERMATH_MS = 60_000;
 /** These describe the host that the rig shares with other work, and may be true at any time. */
 const HOST_KINDS = ["member-disk-slow", "member-disk-low"];
+/** Failovers that are really blocked: `other-uid` is never repaired, and a long lease or a busy host uses up the accepted loss. */
+const LASTING_OBSTACLES = /has uid \d+ on the target|\(the limit is /;
 
 export type Alerts = Awaited<ReturnType<typeof receiveAlerts>>;
 
@@ -49,11 +51,12 @@ export async function receiveAlerts(address: string, note: (line: string) => voi
   await once(server.listen(0, address), "listening");
 
   // The packages of earlier releases send no `incident`.
-  const isExcused = ({ kind, status, at, incident }: Notification) => {
+  const isExcused = ({ kind, status, at, incident, message }: Notification) => {
     const ms = Date.parse(incident?.since ?? at);
     return (
       status === "resolved" ||
       HOST_KINDS.includes(kind) ||
+      (kind === "failover-blocked" && LASTING_OBSTACLES.test(message)) ||
       faults.some(({ fromMs, untilMs }) => Date.parse(at) >= fromMs && ms <= untilMs + AFTERMATH_MS)
     );
   };

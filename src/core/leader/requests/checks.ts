@@ -20,7 +20,7 @@ import { refuseUnplaceable } from "../../unit/name.ts";
 import type { Unit } from "../../unit/unit.ts";
 import { untilObserved } from "../first-observation.ts";
 import type { Leader } from "../leader.ts";
-import { type GivenUnit, isChange, mapInTurns, readGiven } from "./given-unit.ts";
+import { changesInPlace, type GivenUnit, isChange, mapInTurns, readGiven } from "./given-unit.ts";
 import type { UnitWarning } from "./hooks.ts";
 
 /** Refuses a unit that the cluster cannot take, at all or in this desired state. */
@@ -305,6 +305,29 @@ export async function refuseUnloadable(leader: Leader, given: readonly GivenUnit
     );
   };
   await Promise.all([...byMachine].map(verify));
+}
+
+/** Refuses to stop running units that could not start again: those that `given` changes, and the `restarted` ones. */
+export async function refuseUnstartable(
+  leader: Leader,
+  given: readonly GivenUnit[],
+  restarted: readonly string[] = [],
+): Promise<void> {
+  const { view } = leader;
+  const known = given.filter(({ name }) => view.state.units.has(name));
+  const definitions = await mapInTurns(known, (file) => {
+    const unit = readGiven(view, file);
+    return isChange(view, unit) && !changesInPlace(view, unit) ? [unit] : [];
+  });
+  const changed = definitions.flat();
+  const names = [...restarted, ...changed.map(({ name }) => name)];
+  if (names.length === 0) return;
+  await untilObserved(
+    leader,
+    names.flatMap((name) => view.homeOf(name) ?? []),
+  );
+  for (const { checkRestart } of hooksOf("requests"))
+    if (checkRestart) await checkRestart(leader, names, changed);
 }
 
 /**

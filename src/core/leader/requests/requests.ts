@@ -14,7 +14,13 @@ import { heldOn } from "../decisions/machine-loss.ts";
 import { untilObserved } from "../first-observation.ts";
 import type { Leader } from "../leader.ts";
 import { resultOf } from "../propose.ts";
-import { checkUnit, refuseTakenClaims, refuseTakenClaimsOn, refuseUnloadable } from "./checks.ts";
+import {
+  checkUnit,
+  refuseTakenClaims,
+  refuseTakenClaimsOn,
+  refuseUnloadable,
+  refuseUnstartable,
+} from "./checks.ts";
 import type { GivenUnit } from "./given-unit.ts";
 import type { EvictionCause } from "./hooks.ts";
 import { bytesOf, listBriefly, proposeSubmission, refuseOversized } from "./large-submissions.ts";
@@ -76,8 +82,10 @@ function requestsOnUnits(context: RequestContext) {
       });
     },
     /** Starts units again where they are, with the units that systemd stops along with them. */
-    restart: (names: readonly string[], key: string) =>
-      proposeInTurn(leader, key, () => restartCommand(view, names)),
+    restart: async (names: readonly string[], key: string): Promise<void> => {
+      if (!view.state.answers.has(key)) await refuseUnstartable(leader, [], names);
+      return proposeInTurn(leader, key, () => restartCommand(view, names));
+    },
     destroy: async (names: readonly string[], key: string): Promise<void> => {
       for (const { beforeDestroy } of hooksOf("requests"))
         if (beforeDestroy) await beforeDestroy(leader, names);
@@ -97,6 +105,8 @@ export async function requestSubmission(
   await untilObserved(leader);
   if (options.replace) await refuseUnloadable(leader, given);
   for (const { beforeSubmit } of hooksOf("requests")) if (beforeSubmit) await beforeSubmit(leader, given);
+  if (options.replace && (options.desired ?? "launched") === "launched")
+    await refuseUnstartable(leader, given);
   const names = given.map(({ name }) => name);
   await refreshUnplaced(leader, names, options.desired);
   return leader.inTurn(async () => {

@@ -1,8 +1,23 @@
 #!/bin/bash
-# Reads lines of "KIND NAME". Prints each of them after "missing", or after "found", a number or a list of versions. Changes nothing.
+# Reads lines of "KIND NAME". Prints each of them after "missing", or after "found", "full", a number or a list of versions.
+# Leaves nothing changed.
 export LC_ALL=C
 # systemd looks for programs only here.
 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+
+# Podman needs about 128 KiB to create a container. It may use the blocks that are reserved for root, so only a write can tell.
+is_storage_full() {
+  local path blocks size inodes free_inodes error
+  path=$(sed -n 's/^ *graphroot *= *"\(.*\)".*/\1/p' "${CONTAINERS_STORAGE_CONF:-/etc/containers/storage.conf}" 2>/dev/null)
+  path=${path:-/var/lib/containers/storage}
+  until [ -e "$path" ]; do path=$(dirname "$path"); done
+  read -r blocks size inodes free_inodes < <(stat -f -c '%a %S %c %d' -- "$path") || exit 1
+  ((inodes > 0 && free_inodes < 16)) && return 0
+  ((blocks * size < 64 << 20)) || return 1
+  error=$(dd if=/dev/urandom of="$path/.flotilla-probe" bs=128K count=1 status=none 2>&1)
+  rm -f -- "$path/.flotilla-probe"
+  [[ $error == *"No space left"* ]]
+}
 
 while read -r kind name; do
   result=missing
@@ -27,6 +42,10 @@ while read -r kind name; do
       until [ -e "$path" ]; do path=$(dirname "$path"); done
       command -v btrfs >/dev/null && [ "$(stat -f -c %T -- "$path")" = btrfs ] &&
         { [ -z "$(ls -A -- "$name" 2>/dev/null)" ] || [ "$(stat -c %i -- "$name")" = 256 ]; } && result=found
+      ;;
+    storage)
+      result=found
+      is_storage_full && result=full
       ;;
     space)
       read -r blocks size inodes free_inodes < <(stat -f -c '%a %S %c %d' -- "$name") || exit 1

@@ -5,6 +5,7 @@ import { route } from "../../../api/server/route.ts";
 import { hooksOf } from "../../../core/feature.ts";
 import { supports } from "../../../core/format.ts";
 import { statusOn } from "../../../core/leader/decisions/status.ts";
+import { refuseUnstartable } from "../../../core/leader/requests/checks.ts";
 import { proposeRequest, requestSubmission } from "../../../core/leader/requests/requests.ts";
 import { submitUnits } from "../../../core/leader/requests/submit.ts";
 import { describeError } from "../../../util/error.ts";
@@ -120,6 +121,7 @@ export const restorePointRoutes = [
       );
       const given = [...definitions].map(([name, { text, files = [] }]) => ({ name, text, files }));
       const options = { desired: undefined, replace: true };
+      if (body.release === undefined) await refuseUnstartable(leader, given, plan.start);
       if (body.isUnfinished) {
         if (supports(leader.view.state, "unfinished-rollbacks"))
           await proposeRequest(

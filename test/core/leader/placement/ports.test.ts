@@ -5,7 +5,7 @@ import { describeProblem } from "../../../../src/api/contract/problem.ts";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { draftOf } from "../../../../src/core/schedule/draft.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
-import { simulateLoss } from "../../../../src/features/readiness/decisions.ts";
+import { simulateLoss } from "../../../../src/features/readiness/decisions/loss.ts";
 import { requestRollout } from "../../../../src/features/rollouts/requests.ts";
 import { finish } from "../../../finish.ts";
 import { machine } from "../../cluster/state.ts";

@@ -40,7 +40,12 @@ async function cluster() {
   const answerProbes = (...answers) => {
     for (const [index, { link }] of Object.values(made.machines).entries())
       link.lookAhead = async (_mounts, _units, questions) => ({
-        answers: new Map(questions.map((question) => [question, answers[index]])),
+        answers: new Map(
+          questions.map((question) => [
+            question,
+            /^(pool|subvolume|contents|file) /.test(question) ? answers[index] : "found",
+          ]),
+        ),
       });
   };
   return { ...made, send, submit, renew, answerProbes };

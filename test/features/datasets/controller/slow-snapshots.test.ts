@@ -43,7 +43,7 @@ async function scene(...seconds: number[]) {
     link.lookAhead = async (_, __, questions = []) => ({
       problems: new Map(),
       startMs: new Map(),
-      answers: new Map(questions.map((one) => [one, "missing"])),
+      answers: new Map(questions.map((one) => [one, one.startsWith("program ") ? "found" : "missing"])),
     });
   }
   await cluster.start({ [app]: text });

@@ -1,22 +1,23 @@
-import type { MachineController } from "../../core/leader/machines/controller.ts";
-import { type Catalog, closureOf } from "../../core/schedule/catalog.ts";
-import type { View } from "../../core/schedule/view.ts";
-import type { Unit } from "../../core/unit/unit.ts";
-import { limitConcurrency } from "../../util/concurrency.ts";
-import type { RoutingFinding } from "../addresses/scripts.ts";
-import { instancesOf } from "../datasets/options/replica-set.ts";
-import { replicaSetOf } from "../replica-sets/decisions/hooks.ts";
-import { storageAsserts } from "../volumes/decisions.ts";
-import { type MountCheck, mountCheckOf } from "../volumes/scripts.ts";
+import type { MachineController } from "../../../core/leader/machines/controller.ts";
+import { type Catalog, closureOf } from "../../../core/schedule/catalog.ts";
+import type { View } from "../../../core/schedule/view.ts";
+import type { Unit } from "../../../core/unit/unit.ts";
+import { limitConcurrency } from "../../../util/concurrency.ts";
+import type { RoutingFinding } from "../../addresses/scripts.ts";
+import { instancesOf } from "../../datasets/options/replica-set.ts";
+import { replicaSetOf } from "../../replica-sets/decisions/hooks.ts";
+import { storageAsserts } from "../../volumes/decisions.ts";
+import { type MountCheck, mountCheckOf } from "../../volumes/scripts.ts";
+import type { Loss } from "../decisions/loss.ts";
 import {
+  type Answers,
   judgeStart,
-  type Loss,
   questionsFor,
   type StartCheck,
   type StartFindings,
   startCheckOf,
-} from "./decisions.ts";
-import type { Inspection } from "./scripts.ts";
+} from "../decisions/start.ts";
+import type { Inspection } from "../scripts.ts";
 
 /** Number of machines inspected concurrently. A hundred at once would delay lease renewals. */
 const INSPECTIONS_AT_ONCE = 10;
@@ -41,6 +42,7 @@ export async function inspectTargets(
   view: View,
   controllers: ReadonlyMap<string, MachineController>,
   losses: ReadonlyMap<string, Loss>,
+  { checkOf = (unit: string) => startCheckOf(view, unit), needsStartTimes = true } = {},
 ): Promise<TargetInspections> {
   const coming = new Map<string, Map<string, MountCheck>>();
   const starts = new Map<string, StartCheck | undefined>();
@@ -53,7 +55,7 @@ export async function inspectTargets(
       for (const check of checksFor(view, units)) checks.set(check.unit, check);
       coming.set(to, checks);
       for (const unit of units) {
-        starts.set(unit, startCheckOf(view, unit));
+        starts.set(unit, checkOf(unit));
         // Parsing thousands of units at once would delay lease renewals.
         if (starts.size % 50 === 0) await new Promise(setImmediate);
       }
@@ -65,8 +67,8 @@ export async function inspectTargets(
   const found = new Map<string, Inspection>();
   const ask = async (id: string): Promise<void> => {
     const mounts = [...(coming.get(id)?.values() ?? [])];
-    const units = losses.get(id)?.groups.flatMap((group) => group.units) ?? [];
-    if (!coming.has(id) && units.length === 0) return;
+    const units = (needsStartTimes && losses.get(id)?.groups.flatMap((group) => group.units)) || [];
+    if (!questions.has(id) && units.length === 0) return;
     const answer = await controllers.get(id)?.link?.lookAhead(mounts, units, [...(questions.get(id) ?? [])]);
     if (answer) found.set(id, answer);
   };
@@ -93,6 +95,23 @@ export async function inspectTargets(
           },
     silent: [...coming.keys()].filter((id) => !found.has(id)),
   };
+}
+
+/** The answers of those machines that respond to their questions. */
+export async function askMachines(
+  controllers: ReadonlyMap<string, MachineController>,
+  machines: Iterable<string>,
+  checksOn: (machine: string) => readonly StartCheck[],
+): Promise<ReadonlyMap<string, Answers>> {
+  const inTurn = limitConcurrency(INSPECTIONS_AT_ONCE);
+  const found = new Map<string, Answers>();
+  const ask = async (id: string): Promise<void> => {
+    const questions = [...new Set(questionsFor(checksOn(id)))];
+    const inspection = await controllers.get(id)?.link?.lookAhead([], [], questions);
+    if (inspection?.answers) found.set(id, inspection.answers);
+  };
+  await Promise.all([...machines].map((id) => inTurn(() => ask(id))));
+  return found;
 }
 
 /** Has each machine that may receive an address ask the address's provider. */

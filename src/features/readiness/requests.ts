@@ -1,0 +1,59 @@
+import type { Leader } from "../../core/leader/leader.ts";
+import { asIf } from "../../core/leader/requests/checks.ts";
+import { TURN_UNITS } from "../../core/leader/requests/given-unit.ts";
+import type { RequestHooks } from "../../core/leader/requests/hooks.ts";
+import { reasonToLeave, refuseGlobal } from "../../core/schedule/constraint.ts";
+import { withUsers } from "../../core/schedule/wanted.ts";
+import type { Unit } from "../../core/unit/unit.ts";
+import { refuseFailingStarts } from "./controller/refusal.ts";
+import { surveyStarts } from "./controller/survey.ts";
+import { certainCheckOf, type StartCheck } from "./decisions/start.ts";
+
+/** The machines on which a unit runs, and is to run again. Elsewhere, a failed start takes nothing away. */
+function machinesServing({ view, controllers }: Leader, unit: string): string[] {
+  const { state, catalog } = view;
+  if (state.units.get(unit)?.desired !== "launched") return [];
+  const isGlobal = catalog.globals.has(unit);
+  return [...state.machines.values()]
+    .filter(({ id }) => isGlobal || id === view.homeOf(unit))
+    .filter(({ id }) => controllers.get(id)?.units?.of(unit).active === "active")
+    .filter((machine) => (isGlobal ? refuseGlobal : reasonToLeave)(view, unit, machine) === undefined)
+    .map(({ id }) => id);
+}
+
+/** @throws FlotillaError `start-impossible` */
+async function checkRestart(
+  leader: Leader,
+  names: readonly string[],
+  definitions: readonly Unit[],
+): Promise<void> {
+  const { view } = leader;
+  const restarted = [...new Set([...names, ...withUsers(view, names)])];
+  const checks = new Map<string, StartCheck[]>();
+  const addCheck = (unit: string): void => {
+    const machines = machinesServing(leader, unit);
+    const check = machines.length > 0 && certainCheckOf(view, unit);
+    if (check) for (const id of machines) checks.set(id, [...(checks.get(id) ?? []), check]);
+  };
+  for (let index = 0; index < restarted.length; index += TURN_UNITS) {
+    if (index > 0) await new Promise(setImmediate);
+    const batch = restarted.slice(index, index + TURN_UNITS);
+    asIf(
+      view,
+      definitions.filter(({ name }) => batch.includes(name)),
+      () => batch.forEach(addCheck),
+    );
+  }
+  await refuseFailingStarts(leader, checks, "start-impossible", (unit) =>
+    view.catalog.globals.has(unit)
+      ? "exclude the machine with MachineMetadata="
+      : `first run flotillactl move ${unit}`,
+  );
+}
+
+export const hooks: RequestHooks = {
+  checkRestart,
+  refresh: async (leader, unit) => {
+    if (leader.view.state.placements.has(unit)) await surveyStarts(leader, leader.view.catalog.group(unit));
+  },
+};
