@@ -21,7 +21,7 @@ case "$1 $2" in
   [ "$target" != /run ] || mount -o "remount,size=$(($(df -k --output=used /run | tail -n 1) + 1024))k" /run
   mkdir "$target/filler"
   number=0
-  for size in 64M 1M 64K 4K; do
+  for size in 1G 64M 1M 64K 4K; do
     while number=$((number + 1)) && fallocate -l $size "$target/filler/$number" 2>/dev/null; do :; done
   done
   ;;
