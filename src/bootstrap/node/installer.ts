@@ -8,7 +8,7 @@ import { forEachMachine, problemOfError, type Run } from "../run.ts";
 import { runStep } from "../run-steps.ts";
 import { type Site, withCurrentNode } from "../survey.ts";
 import { availableNodes, fetchNode, installNodeHint, readNode } from "./binary.ts";
-import { chooseNode, type NodeChoice, type NodeSource } from "./choice.ts";
+import { chooseNode, isPastEndOfLife, type NodeChoice, type NodeSource } from "./choice.ts";
 
 /** Enough for some 40 MB over a slow connection. */
 const UPLOAD_LIMIT_MS = 600_000;
@@ -22,6 +22,9 @@ export interface NodeInstaller {
   /** Rejects with "node-unfit" or "node-unavailable". */
   install(site: Site, choice: NodeChoice): Promise<void>;
 }
+
+const describeVersion = (version: string): string =>
+  isPastEndOfLife(version, Date.now()) ? `${version} (past its end of life)` : version;
 
 function oncePerSource<Result>(work: (source: NodeSource) => Promise<Result>): typeof work {
   const results = new Map<NodeSource, Promise<Result>>();
@@ -47,9 +50,10 @@ export function createNodeInstaller(
     survey.node === ownNodeIn(survey.prefix) &&
     [...run.file.packages, ...machine.packages].some((name) => /^(nodejs|npm)/.test(name));
 
+  const warned = new Set<string>();
   /** `isFinal`: no package will bring a Node any more. */
   const obtain = async ({ machine, survey }: Site, isFinal: boolean): Promise<NodeChoice | undefined> => {
-    const choice = chooseNode(available, survey);
+    const choice = chooseNode(available, survey, Date.now());
     if (!choice) return undefined;
     try {
       const [first] = choice.sources;
@@ -61,10 +65,20 @@ export function createNodeInstaller(
       return choice;
     } catch (error) {
       run.signal.throwIfAborted();
-      if (isFinal && !choice.replaces) throw error;
       const { message, hint } = problemOfError(error);
+      const local = choice.sources.find(({ archive }) => !archive);
+      if (local) {
+        if (!warned.has(machine.name))
+          run.report.warn(machine.name, {
+            message: `the member gets Node ${describeVersion(local.version)}: ${message}`,
+            hint,
+          });
+        warned.add(machine.name);
+        return { ...choice, sources: [local] };
+      }
+      if (isFinal && !choice.replaces) throw error;
       const outcome = choice.replaces
-        ? `the member keeps Node ${choice.replaces}`
+        ? `the member keeps Node ${describeVersion(choice.replaces)}`
         : "the package nodejs must be 20.10 or later";
       run.report.warn(machine.name, { message: `${outcome}: ${message}`, hint });
       return undefined;
@@ -101,7 +115,7 @@ export function createNodeInstaller(
               cause,
             });
           run.report.warn(machine.name, {
-            message: `${message}, so ${instead} is used: ${describeError(cause)}`,
+            message: `${message}, so ${describeVersion(instead)} is used: ${describeError(cause)}`,
           });
         }
       }

@@ -7,6 +7,7 @@ import { waitUntil } from "../../tools/rig/process.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
 import { start } from "../../tools/rig/run-client.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";
+import { withoutDownloads } from "../fixtures/empty-registry.ts";
 
 // Bootstrap outside the usual Debian setup: cloned machines, SSH certificates, and the file layout of Flatcar.
 
@@ -17,13 +18,15 @@ mkdirSync(home);
 const shell = (script: string, machine = member) => machine.exec("sh", "-ec", script);
 const keygen = (...args: string[]) => execFileSync("ssh-keygen", ["-q", ...args], { cwd: home });
 
+const offline = { HOME: home, ...(await withoutDownloads(home)) };
+
 function bootstrap(args: string[], machines = [member], env = {}) {
   const listed = machines.map(
     ({ name, address, hostKey }) =>
       `[[machine]]\nname = "${name}"\naddress = "${address}"\nhost_key = "${hostKey}"\nmember = ${name === "m1"}\n`,
   );
   writeFileSync(`${home}/cluster.toml`, `name = "rig"\n[ssh]\nuser = "ops"\n${listed.join("")}`);
-  return start(flotillactl, ["bootstrap", `${home}/cluster.toml`, ...args], { HOME: home, ...env });
+  return start(flotillactl, ["bootstrap", `${home}/cluster.toml`, ...args], { ...offline, ...env });
 }
 
 /** A key that the member accepts only with its certificate. */

@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import { bootstrapCluster, type CommandResult } from "../../tools/rig/cluster.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";
+import { withoutDownloads } from "../fixtures/empty-registry.ts";
 
 // A machine as it is installed: systemd and sshd, and no Node.
 
@@ -10,6 +11,7 @@ const rig = await openTestRig(import.meta.url, { machines: 1 });
 const [machine] = rig.machines as unknown as [Machine];
 
 test("a member needs no Node of its own: bootstrap brings one, for it alone", async () => {
+  Object.assign(process.env, await withoutDownloads(rig.directory));
   await machine.exec("sh", "-c", "umount /usr/local/bin/node; rm -f /usr/local/bin/node");
   const said: CommandResult[] = [];
   const cluster = await bootstrapCluster(rig, (_command, result) => said.push(result));
