@@ -16,13 +16,13 @@ keep() { echo "$instance $state $device $tag" >"$CLOUD"; }
 [[ $(option --query "$@") != *\\* ]] || { echo "Bad value for --query: Bad jmespath expression: Unknown token" >&2; exit 252; }
 case $2 in
   describe-instances) echo test-1a ;;
-  # $CLOUD.named has a line "ID STATE FORMAT_TAG" for each volume with the name. A repeated token creates none.
+  # $CLOUD.named has a line "ID STATE FORMAT_TAG ID_TAG [SNAPSHOT]" for each volume with the name. A repeated token creates none.
   create-volume)
     token=$(option --client-token "$@")
     if [ -z "$token" ] || ! grep -qsxF "$token" "$CLOUD.tokens"; then
       echo "$token" >>"$CLOUD.tokens"
       if [[ $* == *Key=flotilla-format,Value=pending* ]]; then format=pending; else format=None; fi
-      echo "vol-1 creating $format" >>"$CLOUD.named"
+      echo "vol-1 creating $format None" >>"$CLOUD.named"
     fi
     ;;
   delete-tags) [[ $* != *Key=flotilla-format* ]] || sed -i s/pending/None/ "$CLOUD.named" ;;
@@ -45,7 +45,15 @@ case $2 in
     esac
     keep
     ;;
-  create-tags) tag=$(option --tags "$@") tag=${tag##*Value=}; keep ;;
+  create-tags)
+    given=$(option --tags "$@")
+    if [[ $given == Key=flotilla-id,* ]]; then
+      sed -i "/^$(option --resources "$@") /s/[^ ]*/${given##*Value=}/4" "$CLOUD.named"
+    else
+      tag=${given##*Value=}
+      keep
+    fi
+    ;;
   attach-volume)
     [ "$instance" = None ] || {
       echo "An error occurred (VolumeInUse) when calling the AttachVolume operation: vol-1 is already attached to an instance" >&2

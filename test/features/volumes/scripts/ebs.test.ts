@@ -140,11 +140,12 @@ testWithMkfs("a named volume is created and formatted once, whichever answer is 
   for (let lost = 1; lost <= count; lost++) {
     reset();
     writeFileSync(`${cloud}.lost`, `${lost}`);
-    assert.not.ok(firstUse(), `call ${lost}`);
+    // The last call only records the ID.
+    assert.is(firstUse(), lost === count, `call ${lost}`);
     const formatted = uuid();
     writeFileSync(`${cloud}.late`, "");
     assert.ok(firstUse(), `call ${lost}`);
-    assert.is(named(), "vol-1 available None\n");
+    assert.is(named(), "vol-1 available None vol-1\n");
     assert.match(uuid(), formatted || /\w/);
   }
 });
@@ -152,21 +153,38 @@ testWithMkfs("a named volume is created and formatted once, whichever answer is 
 testWithMkfs("a file system is kept, even if the volume still has the tag of an unformatted one", () => {
   spawnSync("/sbin/mkfs.ext4", ["-q", disk]);
   const before = readFileSync(disk);
-  writeFileSync(`${cloud}.named`, "vol-1 available pending\n");
+  writeFileSync(`${cloud}.named`, "vol-1 available pending None\n");
   assert.is(driver("m1", "attach", "db").status, 0);
   assert.ok(readFileSync(disk).equals(before));
 });
 
 test("a volume without that tag is not formatted, even if it has no file system", () => {
-  writeFileSync(`${cloud}.named`, "vol-1 available None\n");
+  writeFileSync(`${cloud}.named`, "vol-1 available None None\n");
   for (const verb of ["create", "attach"]) assert.is(driver("m1", verb, "db").status, 0);
   assert.ok(readFileSync(disk).equals(Buffer.alloc(16 << 20)));
   assert.not.match(calls(), "create-volume");
 });
 
+test("a restored backup with the same tags does not block the failover of the original", () => {
+  for (const origin of ["", " snap-0"]) {
+    reset();
+    writeFileSync(`${cloud}.named`, `vol-1 available None None${origin}\n`);
+    driver("m1", "attach", "db");
+    // Release 0.8.0 created volumes without recording their IDs.
+    const original = origin ? named() : "vol-1 in-use None None\n";
+    writeFileSync(
+      `${cloud}.named`,
+      `vol-2 available None vol-1 snap-1\n${original}vol-3 available None None snap-2\n`,
+    );
+    assert.is(driver("m2", "owner", "db").said, "m1");
+    assert.equal([driver("m2", "detach", "db", "m1").status, driver("m2", "attach", "db").status], [0, 0]);
+    assert.not.match(calls(), /vol-[23]/);
+  }
+});
+
 test("a name must belong to exactly one volume", () => {
   assert.is(driver("m1", "attach", "db").status, 2);
-  writeFileSync(`${cloud}.named`, "vol-1 available None\nvol-2 available None\n");
+  writeFileSync(`${cloud}.named`, "vol-1 available None None\nvol-2 available None None\n");
   for (const verb of ["create", "attach"]) assert.match(driver("m1", verb, "db").problem, "several volumes");
   assert.not.match(calls(), /(create|attach)-volume/);
 });

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Flotilla's volume driver "ebs": an EBS volume, by the command line "aws" with the machine's own credentials
 # (an instance profile, or variables in /etc/flotilla/drivers/ebs.env). EBS_INSTANCE overrides what the hardware says.
-verb=$1 volume=$2 owner=$3 format=''
+verb=$1 volume=$2 owner=$3 format='' id='' recorded=''
 case $verb in create | owner | attach | detach) ;; *) exit 4 ;; esac
 nap() { read -r -t "$1" <> <(:); }
 me=${EBS_INSTANCE:-$(cat /sys/devices/virtual/dmi/id/board_asset_tag 2>/dev/null)}
@@ -37,13 +37,16 @@ free_name() {                              # a device name that no other volume 
   exit 1
 }
 
-# Sets $id, $phase and $format for the volume whose tag has the name $volume. Fails if there is none.
+# Sets $id, $phase, $format and $recorded for the volume whose tag has the name $volume. Fails if there is none.
 find_named() {
-  local found
+  local found original
   found=$(ec2 describe-volumes --filters "Name=tag:flotilla-volume,Values=$volume" \
-    --query 'Volumes[].[VolumeId, State, Tags[?Key==`flotilla-format`]|[0].Value]') || exit
+    --query 'Volumes[].[VolumeId, State, Tags[?Key==`flotilla-format`]|[0].Value, Tags[?Key==`flotilla-id`]|[0].Value, SnapshotId]') || exit
+  # A restored backup may have all tags of the original, but not the ID that they record. Release 0.8.0 recorded none.
+  original=$(awk '$4 == $1 || ($4 == "None" && $5 !~ /^snap-/)' <<<"$found")
+  found=${original:-$found}
   [[ $found != *$'\n'* ]] || { echo "several volumes have the tag flotilla-volume=$volume: remove it from all but one" >&2; exit 1; }
-  read -r id phase format <<<"$found"
+  read -r id phase format recorded _ <<<"$found"
   [ -n "$id" ]
 }
 
@@ -96,6 +99,8 @@ case $verb in
       nap 0.5
     done
     [ "$format" != pending ] || format_once "$(node)" || exit 1
+    # The attachment is usable even if a policy forbids this tag.
+    [ "$recorded" = "$id" ] || ec2 create-tags --resources "$id" --tags "Key=flotilla-id,Value=$id" >/dev/null
     ;;
   detach)
     from=$owner
