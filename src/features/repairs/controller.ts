@@ -27,8 +27,10 @@ interface RepairWatch extends Part {
 const POLL_MS = 2_000;
 /** How long a client may take to log in and start its command. */
 const LOGIN_MS_MAX = 60_000;
-/** How long the final snapshot waits for the files and gates of its units. */
-const PREPARATION_MS_MAX = 60_000;
+/** How long the final snapshot waits for the files and gates of its units: if their installation fails, and if it is only slow. */
+const FAILING_PREPARATION_MS_MAX = 60_000;
+const PREPARATION_MS_MAX = 900_000;
+const SAVE_ATTEMPTS_MAX = 5;
 const SNAPSHOT_S_MAX = 3_600;
 
 /**
@@ -59,7 +61,7 @@ function followRepairs(leader: Leader): RepairWatch {
   const finish = async (unit: string, { id, units }: Repair): Promise<void> => {
     const problems: string[] = [];
     for (const owner of units.filter((one) => specOf(view.catalog, one).isManaged))
-      await saveData(leader, unit, owner).catch((error) => problems.push(describeError(error)));
+      await saveAcrossConnections(leader, unit, owner).catch((error) => problems.push(describeError(error)));
     for (const problem of problems)
       leader.log("warning", `the writes of a command were not saved: ${problem}`, { unit });
     resultOf(await propose({ kind: "repair-end", unit, id, problems }, outcomeKey(id)));
@@ -80,18 +82,37 @@ function followRepairs(leader: Leader): RepairWatch {
   return { ...queue, keepAlive };
 }
 
+/** A stopped service takes no later snapshot, so one that a lost connection has interrupted is repeated. */
+async function saveAcrossConnections(leader: Leader, service: string, owner: string): Promise<void> {
+  const currentLink = () => leader.controllers.get(leader.view.homeOf(service) ?? "")?.link;
+  for (let attempt = 1; ; attempt++) {
+    const link = currentLink();
+    try {
+      return await saveData(leader, service, owner);
+    } catch (error) {
+      // The machine's controller may not have noticed the loss yet.
+      await sleep(leader.clock, POLL_MS);
+      if (currentLink() === link || attempt === SAVE_ATTEMPTS_MAX) throw error;
+    }
+  }
+}
+
 /** Flushes and replicates the dataset of `owner`, which is the repaired service or a unit that it requires. */
 async function saveData(leader: Leader, service: string, owner: string): Promise<void> {
   const { view, clock } = leader;
   const machine = view.state.machines.get(view.homeOf(service) ?? "");
   const notSaved = (message: string): FlotillaError => new FlotillaError("repair-not-saved", message);
   const untilPrepared = async () => {
-    for (const endMs = clock.now() + PREPARATION_MS_MAX; ; await sleep(clock, 100)) {
+    for (const sinceMs = clock.now(); ; await sleep(clock, 100)) {
       if (!machine || !view.state.repairs.has(service)) throw notSaved(`${service} has left its machine`);
       const unprepared = unpreparedUnit(leader.situation(), service);
       const { link, units } = leader.controllers.get(machine.id) ?? {};
       if (unprepared === undefined && link && units) return { machine, link, units };
-      if (clock.now() >= endMs) throw notSaved(`${unprepared} is not ready on its machine`);
+      const problem = leader.controllers.get(machine.id)?.unitProblem(unprepared ?? service);
+      if (clock.now() - sinceMs >= (problem ? FAILING_PREPARATION_MS_MAX : PREPARATION_MS_MAX))
+        throw notSaved(
+          `${unprepared ?? service} is not ready on its machine${problem ? `: ${problem}` : ""}`,
+        );
     }
   };
   const home = await untilPrepared();
