@@ -34,7 +34,10 @@ export const clientPaths = [
 ];
 
 /** These tests of the client use /proc or util-linux themselves. */
-export const linuxClientFiles = inFolder("test/cli", "machine-names shells socket-owner ssh");
+export const linuxClientFiles = [
+  ...inFolder("test/cli", "machine-names shells socket-owner ssh"),
+  "test/features/repairs/commands/cp.test.ts",
+];
 
 /** The rig tests of `just ci`. Long files come first, so that parallel rigs end together. */
 export const ciRigFiles = inFolder(

@@ -1,11 +1,23 @@
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { chmodSync, lstatSync, mkdtempSync, readdirSync, renameSync, rmSync, statSync } from "node:fs";
+import {
+  chmodSync,
+  existsSync,
+  lstatSync,
+  mkdtempSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  statSync,
+} from "node:fs";
 import { basename, dirname, join, sep } from "node:path";
 import type { Readable, Writable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { onExit } from "../../../cli/exit.ts";
+import { tell } from "../../../cli/output/terminal.ts";
+import { syncPath } from "../../../util/durable-file.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
+import { STALE_LOG } from "../scripts/copy.ts";
 
 /** A process that reads or writes an archive. */
 export interface Archiver {
@@ -42,6 +54,13 @@ const sizeOf = (path: string): number =>
     ? readdirSync(path).reduce((sum, name) => sum + sizeOf(join(path, name)), 0)
     : lstatSync(path).size;
 
+/** The suffixes of the logs that SQLite has left beside a file. */
+const logsOf = (path: string): string[] =>
+  ["-wal", "-journal"].filter((suffix) => {
+    const stats = existsSync(path + suffix) ? statSync(path + suffix) : undefined;
+    return stats?.isFile() && stats.size > 0;
+  });
+
 export interface LocalSource {
   /** `.` for the contents of a directory. */
   readonly name: string;
@@ -53,6 +72,10 @@ export interface LocalSource {
 export function openSource(path: string): LocalSource {
   if (!lstatSync(path, { throwIfNoEntry: false })) throw copyError("no such file or directory");
   const [name, bytes] = [basename(path) === ".." ? "." : basename(path), sizeOf(path)];
+  for (const suffix of isDirectory(path) ? [] : logsOf(path))
+    tell(
+      `Warning: the copy lacks ${name}${suffix}, without which an SQLite database is incomplete; copy the whole directory`,
+    );
   return isDirectory(path)
     ? { name, bytes, kind: "directory", pack: () => startTar("-c", "-C", path, ".") }
     : { name, bytes, kind: "file", pack: () => startTar("-c", "-C", dirname(path), `./${name}`) };
@@ -82,11 +105,23 @@ export async function storeArchive(
     if (top === undefined || others.length > 0)
       throw copyError("the machine did not send one file or directory");
     if (!isInside && path.endsWith(sep) && !isDirectory(top)) throw copyError(`${path} is not a directory`);
-    for (const [from, to] of renamesFor(top, isInside ? path + sep + name : path)) renameSync(from, to);
+    commit(top, isInside ? path + sep + name : path);
   } finally {
     makeWritable(scratch);
     rmSync(scratch, { recursive: true });
   }
+}
+
+/** Moves unpacked files into place. After a power cut, each is either the old or the new one, complete. */
+function commit(source: string, target: string): void {
+  const renames = renamesFor(source, target);
+  for (const [from, to] of renames)
+    for (const suffix of isDirectory(from) ? [] : logsOf(to))
+      if (!existsSync(from + suffix)) tell(`Warning: ${basename(to)}${suffix} ${STALE_LOG}`);
+  // This is much faster than a sync of each file. macOS ignores the arguments.
+  execFileSync("sync", ["-f", "--", dirname(source)]);
+  for (const [from, to] of renames) renameSync(from, to);
+  for (const directory of new Set(renames.map(([, to]) => dirname(to)))) syncPath(directory);
 }
 
 /** A read-only directory can be neither moved nor emptied. */

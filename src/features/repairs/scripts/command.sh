@@ -29,6 +29,8 @@ expand() {
   prefix=${stem%%@*}
   [[ $stem != *@* ]] || instance=${stem#*@}
   line=${line//%%/$'\1'}
+  # The command has its own pinned mounts: see pinned-mounts.ts.
+  line=${line//flotilla-mounts\/%N/flotilla-mounts/$name}
   for letter in n N p P i I j J f d; do
     [[ $line == *%$letter* ]] || continue
     case $letter in
@@ -61,7 +63,8 @@ inherits() {
 # Prints an ExecStartPre= that leaves the command's input and output alone.
 quiet_step() { echo "ExecStartPre=${1%%[!-]*}/bin/sh -c 'exec \"\$\$@\" </dev/null >/dev/null' sh ${1#-}"; }
 
-# Sorts the lines of the installed service into $settings, $steps, $asserts, $lease, $start, $start_record, $is_container and $is_repair.
+# Sorts the lines of the installed service into $settings, $steps, $pins, $asserts, $lease, $start, $start_record, $data_paths,
+# $is_container and $is_repair.
 read_service() {
   local whole='' section='' key continued='(^|[^\])(\\\\)*\\$'
   while IFS= read -r line; do
@@ -80,6 +83,8 @@ read_service() {
       '[Service]ExecStartPre='*'.prepare.sh expect_active '* | '[Service]ExecStartPre='*'.prepare.sh await_'*) ;;
       # This records that the data may have changed here, even if no leader sees it.
       '[Service]ExecStartPost=-+/bin/cp @RUN@/'*) expand && start_record=${line#*=} ;;
+      '[Service]ExecStartPre='*'.prepare.sh pin_mount '* | '[Service]ExecStopPost='*'.prepare.sh unpin_mounts '*) expand && pins+=("$line") ;;
+      '[X-Flotilla]Data'[\ =]*) expand && data_paths+=" ${line#*=}" ;;
       # These load a pinned image, and provide the volumes and files of a Compose service.
       '[Service]ExecStartPre='*'/podman.sh load' | '[Service]ExecStartPre='*'.prepare.sh '* | '[Service]ExecStartPre='*'/flotilla-pruned.sh '*)
         expand && steps+=("$(quiet_step "${line#*=}")") ;;
@@ -134,6 +139,27 @@ resolve_user() {
   [ -z "$account" ] || groups=$(id -G "$account")
 }
 
+# Syncs the file systems on which the service keeps data. A plain sync would also wait for those of other services, which may hang.
+sync_data() {
+  local other path paths device
+  local -A synced
+  # systemctl quotes some paths.
+  mapfile -t paths < <(grep -oE '"[^"]*"|[^ ]+' <<<"$data_paths" | tr -d '"')
+  [ -z "$is_container" ] || paths+=(/var/lib/containers/storage)
+  [[ ! $text =~ /var/lib/flotilla-compose/[a-z0-9_-]+ ]] || paths+=("${BASH_REMATCH[0]}")
+  for other in "${required[@]}"; do
+    [[ $other != *.mount ]] || paths+=("$(systemd-escape --unescape --path -- "${other%.mount}")")
+  done
+  for path in "${paths[@]}"; do
+    path=/${path#*/}
+    # An NFS server may refuse root, but has the files once they are closed.
+    [[ -r $path && (-d $path || -f $path) ]] || continue
+    device=$(stat -Lc %d "$path") || return
+    [ "${synced[$device]}" ] || sync -f "$path" || return
+    synced[$device]=yes
+  done
+}
+
 # Prints the process ID of the sshd that carries this session.
 find_sshd() {
   local pid=$PPID stat
@@ -144,18 +170,19 @@ find_sshd() {
 }
 
 sshd=$(find_sshd) # First, because a closed connection leaves no such parent.
-show "$unit" LoadState,ActiveState,MainPID,Job,User,Group,DynamicUser,ProtectSystem,RootDirectory,RootImage,Requires,BindsTo,Requisite,RuntimeDirectory,StateDirectory,CacheDirectory,LogsDirectory,ConfigurationDirectory
+show "$unit" LoadState,ActiveState,MainPID,Job,User,Group,DynamicUser,ProtectSystem,RootDirectory,RootImage,RequiresMountsFor,ReadWritePaths,WorkingDirectory,Requires,BindsTo,Requisite,RuntimeDirectory,StateDirectory,CacheDirectory,LogsDirectory,ConfigurationDirectory
 if [ "${shown[LoadState]}" != loaded ] || ! text=$(systemctl cat -- "$unit" 2>/dev/null); then
   refuse 1 "$unit is not loaded on $HOSTNAME" "run flotillactl why $unit for details"
 fi
 pid=${shown[MainPID]} root=${shown[RootDirectory]}${shown[RootImage]}
+data_paths="/var/lib ${shown[RequiresMountsFor]} ${shown[ReadWritePaths]} ${shown[WorkingDirectory]}"
 verb=$mode
 if [ "$mode $pid" = 'cp 0' ]; then mode=run; elif [ "$mode" = cp ]; then mode='exec'; fi
 [ "$mode $pid" != 'exec 0' ] ||
   refuse $not_active "$unit has no running process on $HOSTNAME" \
     "flotillactl why $unit shows whether it is stopped or crashing; flotillactl run works in both cases"
 
-settings=() steps=() asserts=() lease='' start='' start_record='' is_container='' is_repair='' prepares=''
+settings=() steps=() pins=() asserts=() lease='' start='' start_record='' is_container='' is_repair='' prepares=''
 [ "$mode" = exec ] || [[ $pid != 0 && ${shown[DynamicUser]} != yes ]] || prepares=yes
 # systemd would give the service's directories to the other user.
 [[ ! $user || $text == *'[X-Container]'* ]] || prepares=''
@@ -163,6 +190,7 @@ read_service "$text"
 [[ ! $is_repair || -e $permit ]] || refuse $not_active "$unit is reserved for another command" "see flotillactl why $unit"
 [ "$prepares" ] || share_directories
 [[ $is_container && ${shown[ActiveState]} == @(inactive|failed) ]] || steps=()
+[ "$mode" = exec ] || steps+=("${pins[@]}")
 for line in "${asserts[@]}"; do
   [ -e "${line#*=}" ] || refuse $not_active "$unit is stopped or leaving $HOSTNAME, so its data may not be changed there" \
     "flotillactl why $unit shows its state"
@@ -237,6 +265,8 @@ show "$name.service" ActiveState,ExecMainCode,ExecMainStatus
 status=${shown[ExecMainStatus]}
 case ${shown[ExecMainCode]} in
   1)
+    [ "$verb" != run ] || sync_data ||
+      refuse 1 "the command has ended with status $status, but its writes may not be on disk" "check the disks of $HOSTNAME"
     # systemd reports this failure only to the journal.
     [[ ! $user || $status != 200 ]] || echo "Hint: if $user cannot enter the working directory of $unit, choose another with -w" >&2
     exit "$status"

@@ -12,10 +12,41 @@ refuse() {
 exists() { [ -e "$1" ] || [ -L "$1" ]; }
 is_directory() { [ -d "$1" ] && [ ! -L "$1" ]; }
 
+# enter_resolved DIRECTORY changes to a resolved path, unless a running service has put a link into it since.
+enter_resolved() {
+  cd -P "$1" || exit
+  [ "$(readlink /proc/self/cwd)" = "$1" ] || refuse "$1 is behind a symbolic link"
+}
+
+# warn_of_omitted_log FILE. SQLite keeps committed transactions, or what undoes an unfinished one, beside the database.
+warn_of_omitted_log() {
+  for log in "$1-wal" "$1-journal"; do
+    if [ -f "$1" ] && [ -f "$log" ] && [ -s "$log" ]; then
+      printf 'Warning: the copy lacks %s, without which an SQLite database is incomplete; copy the whole directory\n' "${log##*/}" >&2
+    fi
+  done
+}
+
+# warn_of_stale_logs FROM TO. SQLite would apply the log of a replaced database to the new one.
+warn_of_stale_logs() {
+  if ! is_directory "$1"; then
+    for suffix in -wal -journal; do
+      if [ -f "$2$suffix" ] && [ -s "$2$suffix" ] && [ ! -e "$1$suffix" ]; then
+        printf 'Warning: %s @STALE_LOG@\n' "${2##*/}$suffix" >&2
+      fi
+    done
+  elif is_directory "$2"; then
+    for entry in "$1"/* "$1"/.[!.]* "$1"/..?*; do
+      if exists "$entry"; then warn_of_stale_logs "$entry" "$2/${entry##*/}"; fi
+    done
+  fi
+}
+
 # send_path PATH. A link to a directory is followed, because systemd presents the state of a dynamic user as one.
 send_path() {
   exists "$1" || refuse "no such file or directory"
   [ ! -d "$1" ] || set -- "$(readlink -e "$1")"
+  warn_of_omitted_log "$1"
   # Status 1 means that a file changed meanwhile, which tar has reported.
   tar -c --sparse --no-unquote -C "${1%/*}/" -f - "./${1##*/}" || [ $? = 1 ]
 }
@@ -30,14 +61,15 @@ receive_path() {
   if [ "$3" = file ]; then
     [ ! -e "$target" ] || [ -f "$target" ] || [ -d "$target" ] || refuse "$target is neither a regular file nor a directory"
     unpack_in "${target%/*}"
-    merge "$scratch/$2" "$target"
+    commit "$scratch/$2" "$target"
   elif exists "$target"; then
     is_directory "$target" || refuse "$target is not a directory"
     unpack_in "$target"
-    merge "$scratch" "$target"
+    commit "$scratch" "$target"
   else
     mkdir "$target"
     (cd "$target" && tar -xp --no-same-owner -f -)
+    sync -f "$target"
   fi
 }
 
@@ -51,12 +83,23 @@ unpack_in() {
   [ "$uid" = 0 ] || find "$scratch" -type d ! -perm -700 -exec chmod u+rwx {} \;
 }
 
+# commit FROM TO moves the unpacked files into place. After a power cut, each is either the old or the new one, complete.
+commit() {
+  warn_of_stale_logs "$1" "$2"
+  sync -f "$scratch"
+  merge "$1" "$2"
+  rm -rf "$scratch"
+  sync -f "${scratch%/*}/"
+}
+
 # merge FROM TO moves files without following links.
 merge() {
   if is_directory "$1" && is_directory "$2"; then
     for entry in "$1"/* "$1"/.[!.]* "$1"/..?*; do
       if exists "$entry"; then merge "$entry" "$2/${entry##*/}"; fi
     done
+    # Another file system may be mounted below the target.
+    [ "$(stat -c %d "$1")" = "$(stat -c %d "$2")" ] || sync -f "$2"
   else
     # A service that starts as root may have given the file to another user.
     [ "$uid" != 0 ] || [ ! -f "$2" ] || chown -h --reference="$2" "$1"
@@ -69,11 +112,19 @@ merge() {
 # find_mount PODMAN... sets $source, and $volume unless it is a bind mount, if $path is itself a mount point of a stopped container.
 # Podman fails on such a file, and leaves such a directory without a name in its archive.
 find_mount() {
+  all_mounts=$("$@" container inspect --format '{{range .Mounts}}{{.Destination}}:{{.Source}}:{{println .Name}}{{end}}' "$container")
   mounts=''
-  [ "$mode" = exec ] || mounts=$("$@" container inspect --format '{{range .Mounts}}{{.Destination}}:{{.Source}}:{{println .Name}}{{end}}' "$container")
+  [ "$mode" = exec ] || mounts=$all_mounts
   IFS=: read -r _ source volume <<END
 $(printf '%s\n' "$mounts" | path=$path awk -F: '$1 == ENVIRON["path"]')
 END
+}
+
+# machine_path PATH prints where a path in one of the container's mounts is. Links are not resolved, so this serves only for warnings.
+machine_path() {
+  printf '%s\n' "$all_mounts" | path=$1 awk -F: '
+    length($1) > longest && index(ENVIRON["path"] "/", $1 "/") == 1 { longest = length($1); source = $2 }
+    END { if (longest) print source substr(ENVIRON["path"], longest + 1) }'
 }
 
 # send_from_container PATH MODE SCRATCH CONTAINER PODMAN...
@@ -82,7 +133,9 @@ send_from_container() {
   shift 4
   find_mount "$@"
   printf '%s\n' "$mounts" | below=$path/ awk -F: 'index($1, ENVIRON["below"]) == 1 { print "Warning: the copy lacks the volume " $1 }' >&2
-  if [ -z "$source" ]; then "$@" cp "$container:$path" -
+  if [ -z "$source" ]; then
+    warn_of_omitted_log "$(machine_path "$path")"
+    "$@" cp "$container:$path" -
   elif [ -z "$volume" ]; then send_path "$source"
   else
     source=$("$@" volume mount "$volume") status=0
@@ -98,12 +151,32 @@ receive_into_container() {
   shift 7
   [ "$mode" = exec ] || expect_volume "$@"
   find_mount "$@"
-  [ ! -f "$source" ] || { receive_path "$source" "$name" "$kind"; return; }
+  [ ! -f "$source" ] || { replace_mounted_file; return; }
   # Podman would also store its input in a temporary file.
   mkdir -m 700 "$stage"
   [ "$bytes" -lt $(($(stat -f -c '%a * %S / 10 * 9' "$stage"))) ] || refuse "${stage%/*} on the machine has no room for a temporary copy"
   (receive_path "$stage" "$name" "$kind")
+  target=$(machine_path "$path")
+  if [ -z "$target" ] || [ -d "$target" ]; then target=$(machine_path "${path%/}/$name"); fi
+  warn_of_stale_logs "$stage/$name" "$target"
   "$@" cp "$stage/$name" "$container:$path"
+  # A link may have led into any of the volumes. The container's own files do not outlast a restart.
+  sources=$("$@" container inspect --format '{{range .Mounts}}{{if .RW}}{{println .Source}}{{end}}{{end}}' "$container")
+  printf '%s\n' "$sources" | while IFS= read -r mounted; do
+    # An NFS server may refuse root, but has the files once they are closed.
+    if [ -r "$mounted" ] && { [ -d "$mounted" ] || [ -f "$mounted" ]; }; then sync -f "$mounted"; fi
+  done
+}
+
+# Replaces $source. If it is pinned, another container can write to its directory: see compose-paths.sh.
+replace_mounted_file() {
+  case $source in /run/flotilla-mounts/*) ;; *) receive_path "$source" "$name" "$kind"; return ;; esac
+  [ "$kind" = file ] || refuse "$path is not a directory"
+  dataset=$(head -n 1 "$source.source")
+  source=$(tail -n +2 "$source.source")
+  enter_resolved "${source%/*}"
+  unpack_in "$dataset"
+  commit "$scratch/$name" "./${source##*/}"
 }
 
 # A stopped container has no files of its own, and its anonymous volumes are new at each start.
@@ -120,7 +193,9 @@ send_saved() {
   exists "$root$2" || refuse "no such file or directory"
   parent=$(readlink -e "$root${2%/*}")
   case $parent/ in "$root"/*) ;; *) refuse "a symbolic link in the path leads out of the saved data" ;; esac
-  tar -c --sparse --no-unquote -C "$parent" -f - "./${2##*/}"
+  enter_resolved "$parent"
+  warn_of_omitted_log "./${2##*/}"
+  tar -c --sparse --no-unquote -f - "./${2##*/}"
 }
 
 # send_btrfs COPIES ID PATH. The lock keeps btrfs-copy.sh from deleting the snapshot.
@@ -141,7 +216,9 @@ send_restic() {
   restic ls --no-lock --long --recursive "$1" "${2:-/}" >/var/tmp/listing
   expect_room backup-no-room /var/tmp "$(awk '/^-/ { sum += $4 } END { printf "%.0f", sum }' /var/tmp/listing)"
   mkdir /var/tmp/copy
-  restore_snapshot "$1" --quiet --no-lock --target=/var/tmp/copy ${2:+"--include=$(printf %s "$2" | sed 's/[[*?\\]/\\&/g')"} >/dev/null
+  include=--include=$(printf %s "$2" | sed 's/[[*?\\]/\\&/g')
+  # The logs are for warn_of_omitted_log.
+  restore_snapshot "$1" --quiet --no-lock --target=/var/tmp/copy ${2:+"$include" "$include-wal" "$include-journal"} >/dev/null
   exec 9>&-
   send_saved /var/tmp/copy "$2"
 }

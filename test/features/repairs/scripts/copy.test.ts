@@ -113,6 +113,14 @@ testUnless(process.getuid?.() === 0 ? undefined : "needs root")(
   },
 );
 
+test("a copy into a service warns of a log that it does not replace", async () => {
+  shell("echo log >to/f-wal; : >to/f-journal");
+  for (const source of ["from/f", "from/."])
+    assert.match(await directions.in(source, "to"), /^Warning: f-wal remains.*\n$/);
+  shell("echo log >from/f-wal");
+  assert.is(await directions.in("from/.", "to"), "");
+});
+
 test("no archive writes outside the target", async () => {
   shell('ln -s "$PWD/outside" link; ln from/f hard');
   for (const members of [
