@@ -25,6 +25,7 @@ export const hostPackages: readonly HostPackage[] = [
   { name: "sqlite3", provides: "sqlite3" },
   { name: "systemd", provides: "systemd-analyze" },
   { name: "tcsh", provides: "tcsh" },
+  { name: "xfsprogs", provides: "mkfs.xfs" },
   { name: "xz-utils", provides: "xz" },
   { name: "zsh", provides: "zsh" },
 ];

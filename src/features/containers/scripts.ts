@@ -10,6 +10,7 @@ import { withAddedSteps } from "./scripts/added-steps.ts";
 import { bridgeAdmission } from "./scripts/bridges.ts";
 import { maintainFirewall } from "./scripts/firewall.ts";
 import { imageInstaller } from "./scripts/image.ts";
+import { withPinnedMounts } from "./scripts/pinned-mounts.ts";
 import { pruneRecovery } from "./scripts/pruned.ts";
 import { staleNetworkRemoval } from "./scripts/stale-networks.ts";
 import { withSuppliedScript } from "./scripts/supplied-script.ts";
@@ -121,10 +122,10 @@ export const hooks: ScriptHooks = {
   operations,
   bundleInstaller: imageInstaller,
   extendUnit: (view, stored, machine) => {
-    const record = withSuppliedScript(stored, view.catalog.get(stored.name)?.flotilla.image);
+    const supplied = withSuppliedScript(stored, view.catalog.get(stored.name)?.flotilla.image);
     const steps = [staleNetworkRemoval, bridgeAdmission, pruneRecovery].map((of) =>
       of(view, stored, machine),
     );
-    return { record: steps.reduce(withAddedSteps, record) };
+    return { record: steps.reduce(withAddedSteps, withPinnedMounts(view, supplied)) };
   },
 };

@@ -37,11 +37,7 @@ is_outdated() {
 
 # make_directory COPY is like mkdir -p, but a new directory gets the owner of its parent.
 make_directory() {
-  [ ! -d "$1" ] || return 0
-  expect_no_link "$1"
-  make_directory "${1%/*}"
-  mkdir -p "$1"
-  chown -h --reference="${1%/*}" "$1"
+  [ -d "$1" ] || (descend "$1" inherit)
 }
 
 # as_reader WRITABLE FUNCTION COPY ARGUMENT... prepares a read-only mount at or below a path to which another mount writes.
@@ -64,6 +60,7 @@ adopt() {
 }
 
 shared_directory() {
+  expect_in_dataset "$1"
   [ ! -e "$1" ] || return 0
   expect_new "$1"
   make_directory "$1"
@@ -122,7 +119,7 @@ make_private() {
   open_file "$1"
   own_file /proc/self/fd/6 "$2" "$3" "${4:-}"
   marker=$(marker_of private "$1")
-  [ -e "$marker" ] || { chmod go= /proc/self/fd/6 && printf '%s\n' "$1" >"$marker"; }
+  [ -e "$marker" ] || { chmod go= /proc/self/fd/6 && printf '%s\n' "$1" >"$marker" && sync "$marker"; }
 }
 
 # make_public COPY undoes that, when the project's file is no longer private.

@@ -99,27 +99,13 @@ is_empty() {
   [ -z "$(find "$1" -mindepth 1 -maxdepth 1 -print -quit)" ]
 }
 
-# A container may have put a link in the place of a path in the dataset, or of one of its parents.
-expect_no_link() {
-  top=$(dataset_of "$1")
-  [ "$(realpath -m "$1")" = "$(realpath "$top")${1#"$top"}" ] || fail "$1 is behind a symbolic link"
-}
-
-# expect_opened DESCRIPTOR PATH. A running container can also do that after expect_no_link, which must have been called.
-expect_opened() {
-  [ "$(readlink "/proc/self/fd/$1")" = "$(realpath "$top")${2#"$top"}" ] || fail "$2 is behind a symbolic link"
-}
-
 # Changes to a directory of the dataset, and locks it.
 enter() {
   top=$(dataset_of "$1")
   # Otherwise the project would run, and its first snapshot would fail.
   case $0 in /run/flotilla-files/*) command -v restic >/dev/null || [ "$(stat -fc %T "$top")" = btrfs ] || need_package restic ;; esac
-  expect_no_link "$1"
-  mkdir -p "$1"
-  cd "$1"
+  descend "$1"
   exec 9<.
-  expect_opened 9 "$1"
   flock 9
 }
 
@@ -150,25 +136,36 @@ volume() {
     # After a power cut during the copy, the volume is not empty, but not complete either.
     : >"$unfinished"
     sync -d "$top"
-    cp -a --remove-destination "$source/." .
-    sync -f .
+    open_stage "$1"
+    # shellcheck disable=SC2154 # set by open_stage
+    cp -a "$source/." "$stage"
+    chown --reference="$source" .
+    chmod --reference="$source" .
+    commit_stage
     rm "$unfinished"
     sync -d "$top"
   elif [ -n "$is_new" ] || [ "$(stat -c %u:%g:%a .)" = 0:0:755 ]; then
     chown --reference="$source" .
     chmod --reference="$source" .
+    sync .
   fi
 }
 
 # empty_volume DIRECTORY --image=IMAGE TARGET [OWNER] is like volume, but copies no files.
 empty_volume() {
   # Only a subpath lies within another volume.
-  case ${1#"$(dataset_of "$1")"} in /volumes/*/*) expect_no_link "$1" ;; esac
+  case ${1#"$(dataset_of "$1")"} in /volumes/*/*) expect_no_link "$1" ;; *) expect_in_dataset "$1" ;; esac
   lock_files "$1"
   if is_unowned "$1"; then is_adopting=yes; elif [ -e "$1" ]; then return; fi
   expect_new "$1"
   is_bare=yes
-  if [ $# = 3 ]; then volume "$@"; else enter "$1" && chown "$4" .; fi
+  if [ $# = 3 ]; then
+    volume "$@"
+  else
+    enter "$1"
+    chown "$4" .
+    sync .
+  fi
   [ -z "${is_adopting:-}" ] || adopt "$1" "$(stat -c %u:%g .)"
 }
 
@@ -276,12 +273,14 @@ merge() {
       if is_outdated "$2${path#.}" "$former" "$wanted" "${found:--}"; then printf '%s\n' "$path"; fi
     done
   fi <"$changes" >"$changes.files"
+  open_stage "$2"
   (cd "$1" && find . -mindepth 1 -type d) | while IFS= read -r path; do
-    [ -e "$path" ] || [ -L "$path" ] || { mkdir "$path" && chown -h "$owner" "$path"; }
+    [ -e "$path" ] || [ -L "$path" ] || mkdir -p "$stage/$path"
   done
   tar -C "$1" -cf - --verbatim-files-from -T "$changes.files" --mode=u+w --owner=":${owner%:*}" --group=":${owner#*:}" |
-    tar -xf - --numeric-owner --touch
-  sync -f .
+    tar -xf - --numeric-owner --touch -C "$stage"
+  find "$stage" -mindepth 1 -type d -exec chown "$owner" {} +
+  commit_stage
   durable_write "$3" cat "$new"
 }
 

@@ -6,6 +6,7 @@ const parts = [
   "features/containers/scripts/pull.sh",
   "features/containers/scripts/path-state.sh",
   "features/containers/scripts/compose-data.sh",
+  "features/containers/scripts/compose-paths.sh",
   "features/containers/scripts/compose-files.sh",
   "features/health/scripts/container-check.sh",
   "features/containers/scripts/lifecycle.sh",

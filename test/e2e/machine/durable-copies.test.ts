@@ -1,0 +1,86 @@
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, realpathSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { composeScript } from "../../../src/features/containers/scripts/compose.ts";
+import { copyCommand } from "../../../src/features/repairs/scripts/copy.ts";
+import { missing, skipFileIf } from "../../needs.ts";
+import { rigAvailable } from "../../tools/rig/available.ts";
+
+// The scripts of cp and of Compose projects with real mounts. Each test has a mount namespace, so it leaves none behind.
+
+skipFileIf(rigAvailable() ?? missing("mkfs.xfs", "mkfs.btrfs"));
+const top = realpathSync(mkdtempSync(`${tmpdir()}/flotilla-`));
+test.after(() => rmSync(top, { recursive: true }));
+
+const standIns = `dataset_of() { echo "$TOP/disk"; }
+podman() { echo "$TOP/release"; }
+eval "\${MEANWHILE:-}"
+`;
+const env = {
+  ...process.env,
+  TOP: top,
+  RUNTIME_DIRECTORY: `${top}/run/web`,
+  COPY: copyCommand()[2],
+  COMPOSE: composeScript().replace(/"\$@"\n$/, (call) => standIns + call),
+};
+// A copy of a mounted image has only what has reached the device.
+const prelude = `mount -t tmpfs none "$TOP"; cd "$TOP"; mkdir -p disk release run/web; echo new >release/file
+copy() { sh -ec "$COPY" cp "$@"; }
+compose() { sh -c "$COMPOSE" sh "$@"; }
+cut_power() { cp image cut; umount disk; mv cut image; mount -o loop image disk; }
+`;
+const shell = (script: string) =>
+  execFileSync("unshare", ["--mount", "sh", "-ec", prelude + script], { env, encoding: "utf8" }).trim();
+
+for (const type of ["ext4", "xfs", "btrfs"]) {
+  const onDisk = (script: string) =>
+    shell(`truncate -s 300M image; mkfs.${type} -q image >/dev/null; mount -o loop image disk; ${script}`);
+
+  test(`${type} keeps what cp has written`, () => {
+    const found = onDisk(`echo old >disk/file; sync -f disk
+      tar -cC release ./file | copy receive_path "$TOP/disk" file file
+      echo unsynced >disk/witness; cut_power; cat disk/file; [ ! -s disk/witness ]
+      tar -cC release . | copy receive_path "$TOP/disk" tree directory
+      cut_power; cat disk/tree/file`);
+    assert.is(found, "new\nnew");
+  });
+
+  test(`${type} keeps a project's seeded volumes, owners and shipped files`, () => {
+    const found = onDisk(`compose volume "$TOP/disk/volumes/seeded" --image=sha256:1 /
+      cut_power; cat disk/volumes/seeded/file
+      compose empty_volume "$TOP/disk/directories/own" --image=sha256:1 / 70
+      cut_power; stat -c %u disk/directories/own
+      merge() { compose merge "$TOP/release" "$TOP/disk/directories/own" "$TOP/disk/record"; }
+      merge; echo newer >release/file
+      # Another writer commits the journal just before the release's first sync, and then the power fails.
+      MEANWHILE='sync() { touch "$TOP/disk/other"; command sync "$TOP/disk/other" .; exit; }' merge
+      cut_power; cat disk/directories/own/file
+      MEANWHILE= merge; cut_power; cat disk/directories/own/file`);
+    assert.is(found, "new\n70\nnew\nnewer");
+  });
+}
+
+const withShared = `mkdir -p disk/shared/sub outside; echo inside >disk/shared/sub/file; echo outside >outside/file
+export SWAP='mv "$TOP/disk/shared/sub" "$TOP/disk/shared/former"; ln -s "$TOP/outside" "$TOP/disk/shared/sub"'
+pin() { compose pin_mount "$TOP/pins/0" "$TOP/disk/shared" "$TOP/disk/shared/$1" 2>/dev/null || echo refused; }
+show() { grep -rhsx 'inside\\|outside' pins/0 || echo nothing; }
+`;
+
+for (const source of ["sub", "sub/file"])
+  test(`the mount of ${source} never shows the target of a link that leaves the shared directory`, () => {
+    const before = `eval "$SWAP"; pin ${source}; show`;
+    const between = `export MEANWHILE='mount() { eval "$SWAP"; command mount "$@"; }'; pin ${source}; show`;
+    const after = `pin ${source}; eval "$SWAP"; show; compose unpin_mounts "$TOP/pins"; [ ! -e pins ]; cat disk/shared/former/file`;
+    assert.equal(
+      [before, between, after].map((script) => shell(withShared + script)),
+      ["refused\nnothing", "refused\nnothing", "inside\ninside"],
+    );
+  });
+
+test("a link within the shared directory is followed", () => {
+  assert.is(shell(`${withShared} ln -s sub/file disk/shared/link; pin link; pin link; show`), "inside");
+});
+
+test.run();

@@ -1,0 +1,111 @@
+import { mkdirSync, writeFileSync } from "node:fs";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { skipFileIf } from "../../needs.ts";
+import { openCluster } from "../../tools/rig/cluster.ts";
+import { openPodmanRig, useOwnPodmanStorage } from "../../tools/rig/podman.ts";
+import { waitUntil } from "../../tools/rig/process.ts";
+import { rigAvailable } from "../../tools/rig/rig.ts";
+import { commandsOn } from "../fixtures/commands.ts";
+import { runInProject } from "../fixtures/compose.ts";
+import { bootstrapWithPool, poolPackages } from "../fixtures/pool.ts";
+
+// A container with mounts below a writable directory restarts after a full disk, a taken address and a planted link.
+
+skipFileIf(rigAvailable());
+const packages = ["busybox-static", ...poolPackages];
+const rig = await openPodmanRig({ name: "test-compose-restarts", machines: 1, packages, diskGb: 8 });
+useOwnPodmanStorage(rig);
+await bootstrapWithPool(rig, "1G", "[lease]\nttl_ms = 30000\n");
+const cluster = openCluster(rig, 240_000);
+const { call } = commandsOn(cluster);
+const shell = async (script: string) => (await rig.machines[0]!.exec("sh", "-ec", script)).trim();
+const inside = (script: string) => runInProject(cluster.home, "shop", "web", script);
+
+const project = `${rig.storage.directory}/shop`;
+for (const name of ["image/bin", "data/a b"]) mkdirSync(`${project}/${name}`, { recursive: true });
+await shell(
+  "cd /srv/nas/shop/image/bin; cp /usr/bin/busybox .; for name in sh sleep cat ln mv; do ln -s busybox $name; done",
+);
+const volumes = ["./data:/data", "./data/a b:/inner:ro", "./data/app.conf:/app.conf", "seeded:/seeded"];
+const web = { build: "image", command: "sleep 9999", stop_signal: "SIGKILL", volumes };
+for (const [name, text] of Object.entries({
+  "compose.yaml": JSON.stringify({ services: { web }, volumes: { seeded: null } }),
+  "image/Dockerfile": "FROM scratch\nCOPY bin /bin\nCOPY bin /seeded",
+  "data/a b/file": "shipped",
+  "data/app.conf": "first",
+  copied: "copied",
+}))
+  writeFileSync(`${project}/${name}`, `${text}\n`);
+await cluster.expect("apply", project);
+
+const pins = () => shell("findmnt -rno TARGET | grep flotilla-mounts || true");
+const inspect = (format: string) => shell(`podman inspect -f '${format}' shop-web`);
+const address = () => inspect("{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}");
+
+/** Returns the resulting state. */
+async function control(verb: string): Promise<string> {
+  await shell(`systemctl reset-failed shop-web || true; systemctl --no-block ${verb} shop-web`);
+  await waitUntil(
+    120_000,
+    `the ${verb} has ended`,
+    async () => !(await shell("systemctl show -P Job shop-web")),
+  );
+  return shell("systemctl show -P ActiveState shop-web");
+}
+
+test("the container has its shipped and seeded files, and cp warns of a log among them", async () => {
+  const script = "echo db >/data/copied; echo log >/data/copied-wal; /seeded/cat /inner/file /app.conf";
+  assert.is(await inside(script), "shipped\nfirst\n");
+  assert.match(
+    (await call(["cp", "shop-web:/data/copied", rig.directory])).stderr,
+    /lacks copied-wal.*Copied/s,
+  );
+  assert.match(
+    (await call(["cp", `${project}/copied`, "shop-web:/data"])).stderr,
+    /copied-wal remains.*Copied/s,
+  );
+});
+
+test("run and cp reach a pinned file, and no pin outlasts them or the container", async () => {
+  assert.is((await pins()).match(/shop-web/g)?.length, 2);
+  await cluster.expect("stop", "shop-web");
+  const { stderr } = await call(["cp", `${project}/copied`, "shop-web:/app.conf"]);
+  const { stdout } = await call(["run", "shop-web", "cat", "/app.conf", "/data/app.conf"]);
+  const left = await pins();
+  await cluster.expect("start", "shop-web");
+  assert.equal([stdout, left], ["copied\ncopied\n", ""], stderr);
+});
+
+test("the container keeps its address through a full disk", async () => {
+  const before = await address();
+  const states = [];
+  await shell(`mkdir /var/lib/containers/filler; cd /var/lib/containers/filler
+    for size in 1G 128M 16M 2M 256K 32K 4K; do while fallocate -l $size $((n += 1)) 2>/dev/null; do :; done; done`);
+  try {
+    for (let attempt = 0; attempt < 4; attempt++) states.push(await control("restart"));
+  } finally {
+    await shell("rm -r /var/lib/containers/filler");
+  }
+  assert.equal(
+    [states.includes("active"), await control("restart"), await address()],
+    [false, "active", before],
+  );
+});
+
+test("it gives up an address that is taken", async () => {
+  const [before, image] = [await address(), await inspect("{{.Image}}")];
+  await control("stop");
+  await shell(`systemd-run --scope podman run -d --network shop_default:ip=${before} ${image} sleep 9999`);
+  await waitUntil(180_000, "the container starts", async () => (await control("restart")) === "active");
+  assert.is.not(await address(), before);
+});
+
+test("it does not start with a link out of the writable directory", async () => {
+  await shell("mkdir /var/lib/flotilla-compose/shop/directories/other");
+  await inside("mv '/data/a b' /data/former; ln -s ../other '/data/a b'");
+  assert.is.not(await control("restart"), "active");
+  assert.match(await shell("journalctl -u shop-web"), "behind a symbolic link");
+});
+
+test.run();

@@ -1,0 +1,58 @@
+import { execFileSync, spawnSync } from "node:child_process";
+import { existsSync, mkdtempSync, realpathSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { composeScript } from "../../../../src/features/containers/scripts/compose.ts";
+
+// A running container replaces a directory with a link, before each of a step's writing commands in turn.
+
+const top = realpathSync(mkdtempSync(`${tmpdir()}/flotilla-`));
+test.after(() => rmSync(top, { recursive: true }));
+const shared = `${top}/dataset/directories/shared`;
+const env = { ...process.env, TOP: top, SHARED: shared, RUNTIME_DIRECTORY: `${top}/run/web` };
+const shell = (script: string) => execFileSync("sh", ["-ec", script], { cwd: top, env, encoding: "utf8" });
+
+const standIns = `dataset_of() { echo "$TOP/dataset"; }
+sync() { :; }
+podman() { echo "$TOP/release"; }
+swap() {
+  echo >>"$TOP/count"
+  [ "$(wc -l <"$TOP/count")" -ge "$TURN" ] && command mkdir "$TOP/swapped" 2>/dev/null || return 0
+  [ ! -e "$SHARED/sub" ] || command mv "$SHARED/sub" "$SHARED/former"
+  ln -s "$TOP/outside" "$SHARED/sub"
+}
+${["mkdir", "chown", "tar", "cp", "mv"].map((name) => `${name}() { swap; command ${name} "$@"; }\n`).join("")}`;
+const script = composeScript().replace(/"\$@"\n$/, (call) => standIns + call);
+const call = (turn: number, ...words: string[]) =>
+  spawnSync("sh", ["-c", script, "sh", ...words], { env: { ...env, TURN: String(turn) }, encoding: "utf8" });
+const reset = () =>
+  shell(`rm -rf ./*; mkdir -p "$SHARED/sub" run/web outside release/sub/new
+    echo shipped | tee release/sub/file release/sub/new/file`);
+
+const image = "--image=sha256:1";
+for (const words of [
+  ["merge", `${top}/release`, shared, `${top}/dataset/record`],
+  ["volume", `${shared}/sub/new`, image, "/sub/new"],
+  ["as_reader", shared, "data_file", `${shared}/sub/new/file`, image, `${top}/release/sub/file`, "0644"],
+])
+  test(`${words[0]} writes nothing through a link that appears meanwhile`, () => {
+    for (let turn = 1; turn === 1 || existsSync(`${top}/swapped`); turn++) {
+      reset();
+      call(turn, ...words);
+      assert.is(shell("ls -A outside"), "", `before command ${turn}`);
+    }
+    assert.is(shell('cat "$SHARED/sub/new/file"'), "shipped\n");
+  });
+
+test("a directory is not mounted through a link that an earlier release's container has left", () => {
+  reset();
+  shell('ln -s "$TOP/outside" "$SHARED/out"; ln -s sub "$SHARED/in"');
+  for (const step of ["empty_volume", "shared_directory"])
+    assert.equal(
+      ["in", "out"].map((name) => call(99, step, `${shared}/${name}`, image, "/data").status),
+      [0, 1],
+    );
+});
+
+test.run();

@@ -1,0 +1,43 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { composeScript } from "../../../../src/features/containers/scripts/compose.ts";
+import { withPinnedMounts } from "../../../../src/features/containers/scripts/pinned-mounts.ts";
+
+const data = "/var/lib/flotilla-compose/shop/directories";
+
+/** The pins and the options of a container whose neighbour has the options `other`. `~` is the project's directory. */
+function installed(own: string, other: string, script = composeScript()) {
+  const records = [own, other].map((options, index) => ({
+    name: String(index),
+    text: `ExecStartPre=sh shop.prepare.sh step\nExecStart=podman run ${options.replaceAll("~", data)}\n`,
+    files: [{ text: script }],
+  }));
+  const units = new Map(records.map((record) => [record.name, record]));
+  const { text } = withPinnedMounts({ state: { units }, catalog: { group: () => ["0", "1"] } }, records[0]);
+  return [
+    ...text
+      .replaceAll(data, "~")
+      .replaceAll("/run/flotilla-mounts/%N/", "PIN")
+      .match(/(?<=(pin_mount|run) ).*/g),
+  ];
+}
+
+test("a source below writable directories is mounted through a pin", () => {
+  assert.equal(installed("-v ~/a/b:/b:z -v ~/a/b/c:/c:ro,z", "-v ~/a:/a:z"), [
+    'PIN0 "~/a" "~/a/b"',
+    'PIN1 "~/a" "~/a/b" "~/a/b/c"',
+    "-v PIN0:/b:z -v PIN1:/c:ro,z",
+  ]);
+  assert.equal(installed('"--volume=~/a\\x20b/$$c:/c:ro"', '"--volume=~/a b:/a"'), [
+    'PIN0 "~/a b" "~/a b/$$c"',
+    '"--volume=PIN0:/c:ro"',
+  ]);
+});
+
+test("other mounts, and those of an edited script, stay as they are", () => {
+  const own = "-v ~/ab/c:/c";
+  for (const other of ["-v ~/a:/a", "-v ~/ab:/a:ro,z", own]) assert.equal(installed(own, other), [own]);
+  assert.equal(installed(own, "-v ~/ab:/a", "edited"), [own]);
+});
+
+test.run();
