@@ -15,6 +15,7 @@ import { describeError } from "../../util/error.ts";
 import { privatePortOf } from "../containers/decisions/published-ports.ts";
 import { isProxy } from "../proxy/options.ts";
 import { type Crashes, createCrashLoopDetector, recordCrashes } from "./controller/crashes.ts";
+import { unlessCutOff } from "./controller/cut-off.ts";
 import { watchIdleReleases } from "./controller/idle-releases.ts";
 import {
   addCheckResult,
@@ -360,7 +361,7 @@ interface HealthChecks extends Part, Pick<PortChecks, "warningOf"> {
 }
 
 function createHealthChecks(context: Leader): HealthChecks {
-  const { view, clock, propose, controllers, situation } = context;
+  const { view, clock, propose, situation } = context;
   const answers = new Map<string, HealthAnswers>();
   const ports = createPortChecks(context);
   const activations = watchActivations(context);
@@ -380,8 +381,9 @@ function createHealthChecks(context: Leader): HealthChecks {
           atMs: 0,
         };
     answers.set(unit, before);
-    const { link } = controllers.get(machine) ?? {};
-    const result = await link?.checkHealth(options.check, options.timeoutMs, pauseLocksOf(view, unit));
+    const result = await unlessCutOff(context, machine, (link) =>
+      link.checkHealth(options.check, options.timeoutMs, pauseLocksOf(view, unit)),
+    );
     if (!result || answers.get(unit) !== before) return;
     const atMs = clock.now();
     const isPaused = result.kind === "bad" && result.isPaused;

@@ -15,7 +15,7 @@ export function checksOver(
   connection: SimulatedConnection,
   { clock }: Caller,
   at: string,
-  { random, sick, isCalm }: World,
+  { random, sick, isCalm, isScripted }: World,
 ): MachineLink["checkHealth"] {
   return async (check, limitMs) => {
     const command = check.kind === "exec" ? check.command : "";
@@ -25,7 +25,7 @@ export function checksOver(
       what: "read",
       by: "files",
       run: ({ life, systemd }, answer) => {
-        const isSlow = !isCalm() && random() < 0.02;
+        const isSlow = !isCalm() && !isScripted && random() < 0.02;
         life.clock.after(isSlow ? limitMs : random() * 50, () => {
           const isUp = systemd.state(unit).active === "active";
           const isBad = isSlow || !(isUp || isPast) || sick.has(unit) || sick.has(`${unit} ${at}`);
@@ -37,7 +37,7 @@ export function checksOver(
       return await withDeadline(asked, { clock, limitMs: limitMs + graceMs, what: unit, at });
     } catch {
       const reason = "no answer to the check";
-      return connection.life.reason ? { kind: "unable", reason } : { kind: "bad", reason };
+      return connection.life.reason ? { kind: "unable", reason } : { kind: "bad", reason, isSilent: true };
     }
   };
 }

@@ -5,7 +5,11 @@ import { isLeading } from "../stage.ts";
 import { lonely, reachable } from "../units.ts";
 import { scripted, type Tools } from "./script.ts";
 
-const service = lonely();
+/** Two failed checks would move it, and they fit into a blackout. */
+const service = {
+  ...lonely(),
+  text: lonely().text.replace(/(HealthInterval|HealthTimeout)=\w+/g, "$1=500ms"),
+};
 const exactClocks = { isAtBounds: () => false };
 const standard = { ...exactClocks, members: [3], lease: () => standardLease };
 
