@@ -8,6 +8,7 @@ import { isObeying } from "../../core/cluster/machines.ts";
 import type { ClusterState, MachineRecord } from "../../core/cluster/state.ts";
 import { servingStatusOn } from "../../core/leader/decisions/status.ts";
 import type { Leader } from "../../core/leader/leader.ts";
+import { defaultLease } from "../../core/lease/bound.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { parseUnit, type Unit } from "../../core/unit/unit.ts";
 import type { NamedPort } from "../../core/unit/values.ts";
@@ -286,12 +287,14 @@ function unattendedServiceMs(state: ClusterState, parsed: Unit | undefined, mach
   if (!placement.exclusive && !isObeying(machine) && unit.includes("@")) return 0;
   const ownS = placement.exclusive ? undefined : parsed?.flotilla.failoverDelayS;
   const { until = 0, since = 0 } = state.maintenance ?? {};
-  return until - since + (ownS === undefined ? leaseDelayMs(state, placement) : ownS * 1000);
+  // With the short lease, a query rather waits for the failover.
+  const leaseMs = Math.max(0, state.lease.ttlMs - defaultLease.ttlMs);
+  return leaseMs + until - since + (ownS === undefined ? leaseDelayMs(state, placement) : ownS * 1000);
 }
 
 /**
  * The answer of a member that has had no leader for `silentMs`. It knows only the units that cannot have failed over in that time,
- * because of their FailoverDelay= or a maintenance.
+ * because of a long lease, their FailoverDelay= or a maintenance.
  */
 export function lookUpAlone(
   state: ClusterState,

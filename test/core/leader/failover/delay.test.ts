@@ -104,6 +104,8 @@ test("the name of a delayed unit resolves while its machine is suspect, and with
   const alone = (host: string, silentMs: number) =>
     lookUpAlone(replica.state, directory, host, silentMs).kind;
   assert.equal([alone("db", 19_000), alone("db", 21_000), alone("web", 0)], ["found", "unknown", "unknown"]);
+  replica.state.lease = { ...replica.state.lease, ttlMs: 9_000 };
+  assert.equal([alone("web", 6_000), alone("web", 9_000)], ["found", "unknown"]);
 });
 
 test("the writes of the lease and the delay count as lost, up to the proof", async () => {
