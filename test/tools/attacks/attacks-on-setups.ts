@@ -1,4 +1,5 @@
 import { bootClockMs, type LeaseMachine, sleep } from "../../e2e/fixtures/lease-machine.ts";
+import { waitUntil } from "../rig/process.ts";
 import { type Attack, claim, deaf, expireWhile, type Finding, within } from "./attack.ts";
 
 const address = "192.0.2.77";
@@ -52,6 +53,25 @@ export const attacksOnSetups: readonly Attack[] = [
     isShort: true,
     run: (m: LeaseMachine) => expireWith(m, what, text, true),
   })),
+  {
+    name: "postponed reboot",
+    isShort: true,
+    run: async (m) => {
+      const boot = m.machine.bootId();
+      const renewDuringFence = async (stopS: number, forMs: number): Promise<number> => {
+        await m.run(name, `${lasting}ExecStart=${add}\nExecStop=/bin/sleep ${stopS}\nExecStop=${remove}\n`);
+        m.expire();
+        await waitUntil(5_000, "the fence has begun", () => m.read("/run/flotilla/valid") === "");
+        return m.extend(forMs);
+      };
+      await renewDuringFence(3, 10_000);
+      const afterMs = await m.gone(bootClockMs(), address);
+      const slow = claim("a slow stop causes no reboot", afterMs < Infinity && m.machine.bootId() === boot);
+      await m.hold();
+      const deadlineMs = await renewDuringFence(60, 5_000);
+      return [slow, within("a stop that hangs, after the last renewal", await m.gone(deadlineMs, address))];
+    },
+  },
   {
     name: "address after a freeze",
     isShort: false,
