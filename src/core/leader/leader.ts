@@ -149,6 +149,9 @@ export function lead(options: LeaderOptions): Leader {
   stopListening.push(consensus.onMembers(onMembers));
   const syncMachines = syncControllers(leader, machines, {
     onAway: (id) => {
+      // Its units may have counted as unobserved until now.
+      if (state.machines.get(id)?.status === "up")
+        leader.observed([...leader.view.placedOn(id), ...leader.view.catalog.globals]);
       onMachine(id);
       leader.reachability.away(id);
     },

@@ -47,7 +47,7 @@ export interface ObservedMachine {
 }
 
 /**
- * Whether a new leader has yet to read the units of a machine that is presumed to work. They are neither down nor unreachable, so
+ * Whether the leader has yet to read the units of a machine that is presumed to work. They are neither down nor unreachable, so
  * a decision that depends on them must wait. Controllers are notified of these units when the machine is ready or away.
  */
 export function isUnobserved(
@@ -55,9 +55,8 @@ export function isUnobserved(
   id: string | undefined,
 ): boolean {
   const [machine, seen] = [view.state.machines.get(id ?? ""), machines.get(id ?? "")];
-  return (
-    machine !== undefined &&
-    seen?.phase === "connecting" &&
-    (isObeying(machine) || seen.obeysSinceMs !== undefined)
-  );
+  if (!machine || !seen) return false;
+  const isAnswering = seen.obeysSinceMs !== undefined;
+  if (seen.phase === "away") return isObeying(machine) && isAnswering;
+  return seen.phase === "connecting" && (isObeying(machine) || isAnswering);
 }

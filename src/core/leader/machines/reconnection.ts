@@ -13,7 +13,7 @@ interface Attempt {
   readonly lapsed: readonly DelayClass[];
   /** See `LeaderContext.connect`. */
   readonly isSilent?: boolean;
-  /** Since the machine was last ready, a setup has failed over a working connection. */
+  /** Since the machine was last ready, a setup has failed. One silence does not count, because blackouts come in series. */
   readonly followsFailedSetup?: boolean;
   /** True from the registration until the attempt ends. */
   isRegistered?: boolean;
@@ -36,6 +36,7 @@ export async function keepConnecting(options: ReconnectionOptions, signal: Abort
   const { clock, view, log } = context;
   let attempt: Attempt = { lapsed: [] };
   let failures = noFailures;
+  let silentSetups = 0;
   while (!signal.aborted) {
     const machine = view.state.machines.get(machineId);
     if (!machine) return;
@@ -46,30 +47,27 @@ export async function keepConnecting(options: ReconnectionOptions, signal: Abort
         machine: machineId,
       });
       failures = noFailures;
+      silentSetups = 0;
       attempt = { lapsed: lapsedClasses(reason), isSilent: isSilence(reason) };
     } catch (error) {
       if (describeError(error) !== seen.problem) log("info", describeError(error), { machine: machineId });
       seen.problem = describeError(error);
       failures = oneMore(failures, error);
-      const hasFailedSetup = attempt.isRegistered === true && !isSilence(error);
+      // Only a new silence is probed. A lease does not outlast that wait, and the probes may be what a firewall drops.
+      const isSilent = attempt.isRegistered === true && isSilence(error);
+      if (isSilent) silentSetups++;
+      const hasFailedSetup = attempt.isRegistered === true && (!isSilent || silentSetups > 1);
       attempt.isRegistered = false;
       attempt = {
         lapsed: [...new Set([...attempt.lapsed, ...lapsedClasses(error)])],
-        isSilent: isSilence(error) && isExpectedBack(view, machineId),
+        isSilent,
         followsFailedSetup: attempt.followsFailedSetup || hasFailedSetup,
       };
-      // A timeout is pause enough.
-      if (attempt.isSilent && failures.code === "machine-silent") failures = noFailures;
     }
     becomeAway();
     if (!signal.aborted)
       await sleep(clock, reconnectDelayMs(failures, context.random(), hasDelayedUnits(view, machineId)));
   }
-}
-
-function isExpectedBack({ state }: View, machine: string): boolean {
-  const status = state.machines.get(machine)?.status;
-  return status === "up" || status === "suspect";
 }
 
 const hasDelayedUnits = (view: View, machine: string): boolean =>

@@ -70,6 +70,8 @@ const REPEAT_MS = 100;
 const FIRST_REPEAT_MS = 250;
 /** An attempt is dropped before TCP repeats it. The first one stays, for very long round trips. */
 const PENDING_MAX = 9;
+/** While ARP fails, Linux repeats it once a second, and queues the attempts, which would then arrive together. */
+const UNRESOLVED_REPEAT_MS = 1_000;
 
 /**
  * Resolves as soon as packets pass between this host and the machine's SSH port, or a login would fail for another reason. TCP
@@ -79,6 +81,7 @@ export function waitForPort(target: Target, limitMs: number, signal: AbortSignal
   const at = describeTarget(target);
   return new Promise((resolve, reject) => {
     const sockets: Socket[] = [];
+    let repeatMs = REPEAT_MS;
     let cancelRepeat = (): void => {};
     const finish = (error?: FlotillaError): void => {
       cancelRepeat();
@@ -96,14 +99,17 @@ export function waitForPort(target: Target, limitMs: number, signal: AbortSignal
     // A name is resolved once: look-ups that hang would occupy the threads that also write the Raft log.
     const attempt = (host: string): Socket => {
       const socket = connect({ host, port: target.port }, () => finish());
-      socket.on("error", ({ code }: NodeJS.ErrnoException) => UNREACHABLE.has(code) || finish());
+      socket.on("error", ({ code }: NodeJS.ErrnoException) => {
+        if (code === "EHOSTUNREACH") repeatMs = UNRESOLVED_REPEAT_MS;
+        if (!UNREACHABLE.has(code)) finish();
+      });
       if (sockets.push(socket) > PENDING_MAX) sockets.splice(1, 1)[0]?.destroy();
       return socket;
     };
     const repeat = (host: string, delayMs: number): void => {
       cancelRepeat = systemClock.after(delayMs, () => {
         attempt(host);
-        repeat(host, REPEAT_MS);
+        repeat(host, repeatMs);
       });
     };
     if (signal.aborted) return abort();

@@ -127,4 +127,27 @@ test("a machine whose PID 1 executes itself anew is not away, unless it does not
   controller.end();
 });
 
+test("a machine whose setups all end in silence stays suspect, and is probed only after a new silence", async () => {
+  const cluster = testCluster("m1");
+  const probed = [];
+  const statuses = [];
+  const context = testContext(cluster, {
+    connect: async (_machine, _signal, onRegistered, isSilent) => {
+      if (probed.push(isSilent) <= 4) {
+        const { link } = fakeMachine("m1");
+        Object.assign(link.inventory, { isHeld: true });
+        await onRegistered(link.registration);
+        statuses.push(cluster.state.machines.get("m1").status);
+      }
+      throw new FlotillaError("machine-silent", "no response");
+    },
+  });
+  const onAway = () => void context.propose({ kind: "suspect", machine: "m1", reason: "silence" });
+  const controller = createMachineController("m1", context, { onRenewable: () => {}, onAway });
+  await context.clock.advance(10_000);
+  assert.equal(statuses, ["up", "up", "suspect", "suspect"]);
+  assert.equal(probed.slice(4, 6), [true, false]);
+  controller.end();
+});
+
 test.run();
