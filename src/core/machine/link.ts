@@ -12,6 +12,7 @@ import { type RegistrationOptions, register, registerOverStandby } from "./regis
 import type { Registration, Session } from "./session.ts";
 import { openBusChannel, openSftp } from "./ssh/channel.ts";
 import { dropKeys } from "./ssh/keys.ts";
+import { closedByUs } from "./ssh/lifetime.ts";
 import type { Identity, Target } from "./ssh/ssh.ts";
 import { type Connection, connectLimitMs, connectSsh, pinnedHostKey } from "./ssh/ssh.ts";
 import { delayShutdown, type Shutdown, shutdownUnit, withSystemState } from "./systemd/shutdown.ts";
@@ -25,7 +26,10 @@ export type { Registration } from "./session.ts";
 export type { JobResult } from "./systemd/systemd.ts";
 export type { UnitState } from "./systemd/unit-state.ts";
 
-/** One machine that has accepted us as its leader. When any part of the connection fails, all of it ends. */
+/**
+ * One machine that has accepted us as its leader. When any part of the connection fails, all of it ends. After `commands.retire`,
+ * everything but `registration` behaves as if it had ended (lease.md, rule 24).
+ */
 export interface MachineLink extends Session, Systemd, Shutdown, MachineOperations {
   /** The registration that `onRegistered` got. */
   readonly registration: Registration;
@@ -78,7 +82,7 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
   signal?.addEventListener("abort", abort);
   if (signal?.aborted) abort();
   try {
-    const { connection, session } =
+    const { connection: registered, session } =
       login && !login.life.reason
         ? await registerOverStandby(
             use({ ...login, patienceMs }, attempt.signal),
@@ -87,6 +91,7 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
             attempt.signal,
           )
         : await register(await logIn(attempt.signal), options);
+    const connection = { ...registered, life: session.commands };
     const { at, life } = connection;
     const isNoisy = connection.channel.login.isNoisy();
     await life.during(options.onRegistered?.(session) ?? Promise.resolve());
@@ -111,6 +116,7 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
       writeFiles: files.write,
       removeFiles: files.remove,
       readFiles: files.read,
+      close: (reason = closedByUs(at)) => life.end(reason),
       closed: life.ended,
     };
   } catch (error) {

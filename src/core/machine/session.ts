@@ -5,7 +5,15 @@ import type { ClockReading } from "../lease/bound.ts";
 import type { DelayClass } from "../lease/paths.ts";
 import { type Inventory, malformedLine, parseInventory, refusal } from "./probes/inventory.ts";
 import { readLines } from "./ssh/channel.ts";
-import { closedByUs, type Lifetime, type Patience, scaleTimeout, withDeadline } from "./ssh/lifetime.ts";
+import {
+  type CommandLifetime,
+  closedByUs,
+  createCommandLifetime,
+  type Lifetime,
+  type Patience,
+  scaleTimeout,
+  withDeadline,
+} from "./ssh/lifetime.ts";
 
 type Renewal = "ok" | "far" | "boot";
 
@@ -21,6 +29,8 @@ interface Extension {
 export interface Session {
   readonly inventory: Inventory;
   readonly reading: ClockReading;
+  /** Covers everything on the connection but renewals. */
+  readonly commands: CommandLifetime;
   /** Pending until the machine answers or the connection ends. The caller sends one at a time. */
   renew(deadlineCs: number, extension?: Extension): Promise<Renewal>;
   /** The delay classes that renewals cover, besides the default one. */
@@ -75,6 +85,7 @@ export async function openSession(channel: Duplex, options: SessionOptions): Pro
   const { at, clock, life, stderr } = options;
   const unanswered: SessionRequest[] = [];
   const waiting: SessionRequest[] = [];
+  const commands = createCommandLifetime(life);
   let reading: ClockReading = { machineCs: 0, receivedAtMs: 0 };
 
   const send = (request: SessionRequest) => {
@@ -100,8 +111,10 @@ export async function openSession(channel: Duplex, options: SessionOptions): Pro
         throw new FlotillaError("session-busy", "too many pending lease session requests", { at });
       waiting.push(request);
     });
+  const order: typeof ask = (...words) =>
+    commands.reason ? Promise.reject(commands.reason) : commands.during(ask(...words));
   const command = async (...words: readonly (string | number)[]) => {
-    const word = await ask(...words);
+    const word = await order(...words);
     if (word !== "ok") throw new FlotillaError("session-bad-request", `${words.join(" ")}: ${word}`, { at });
   };
 
@@ -130,6 +143,7 @@ export async function openSession(channel: Duplex, options: SessionOptions): Pro
     get reading() {
       return reading;
     },
+    commands,
     classes,
     addClass: async (delayS) => {
       await command("class", delayS);
@@ -149,7 +163,7 @@ export async function openSession(channel: Duplex, options: SessionOptions): Pro
     forget: (unit) => command("forget", unit),
     noteOutside: (unit, words, delayS) => command(...inClass(delayS), "outside", unit, words),
     noteSetup: (unit, delayS) => command(...inClass(delayS), "setup", unit),
-    isGone: async (unit, wasKilled) => (await ask("gone", unit, ...(wasKilled ? ["killed"] : []))) === "ok",
+    isGone: async (unit, wasKilled) => (await order("gone", unit, ...(wasKilled ? ["killed"] : []))) === "ok",
     close: (reason = closedByUs(at)) => life.end(reason),
   };
 }

@@ -1,6 +1,6 @@
 import { delayClassIn, namesOf, unitDirectory } from "../../../src/core/lease/paths.ts";
 import type { JobResult, MachineLink, UnitState } from "../../../src/core/machine/link.ts";
-import { createLifetime } from "../../../src/core/machine/ssh/lifetime.ts";
+import { createCommandLifetime, createLifetime } from "../../../src/core/machine/ssh/lifetime.ts";
 import type { Run } from "../../../src/core/machine/systemd/unit-state.ts";
 import { escapePath } from "../../../src/core/unit/name.ts";
 import type { MarkAnswer } from "../../../src/features/datasets/scripts/data-marks.ts";
@@ -62,6 +62,7 @@ function shared(what: string): Directory {
 
 export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
   const life = createLifetime();
+  const commands = createCommandLifetime(life);
   const listeners: ((state: UnitState) => void)[] = [];
   const files = new Map<string, string>();
   const active = new Map<string, string>();
@@ -252,7 +253,8 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     get registration() {
       return link;
     },
-    closed: life.ended,
+    commands,
+    closed: commands.ended,
     close: (reason) => life.end(reason ?? (new Error("closed") as never)),
   };
   return {

@@ -215,6 +215,21 @@ test("when the process ends, what it said on stderr is the reason, and nothing s
   assert.is(await codeOf(session.renew(2)), "session-ended");
 });
 
+test("a retired session renews, but neither awaits nor sends commands", async () => {
+  const { session, say, heard, life } = await registered();
+  const pending = codeOf(session.ungate("a.service"));
+  void session.commands.retire({ code: "machine-silent" });
+  assert.equal(
+    [await pending, await codeOf(session.gate("b.service", 1))],
+    ["machine-silent", "machine-silent"],
+  );
+  const renewal = session.renew(900);
+  say("ok 101\nok 102\n");
+  assert.is(await renewal, "ok");
+  assert.equal(heard, ["ungate a.service\n", `renew ${boot} 900\n`]);
+  assert.is(life.reason, undefined);
+});
+
 test("a registration that is never answered times out", async () => {
   const { opening, advance } = start();
   advance(20_000);

@@ -3,7 +3,6 @@ import { isShuttingDown } from "../../cluster/machines.ts";
 import type { MachineLink, Registration } from "../../machine/link.ts";
 import type { LeaderContext } from "../context.ts";
 import { createMachineLease, type MachineLease } from "./lease.ts";
-import type { RetirableLink } from "./retirable-link.ts";
 
 /** Tracks whether a machine answers, and keeps its lease alive while a connection is replaced (lease.md, rule 24). */
 export interface Contact {
@@ -11,7 +10,7 @@ export interface Contact {
   /** A new connection has registered, which ends the former one. */
   registered(): void;
   /** The machine is ready over this connection. */
-  ready(link: RetirableLink): void;
+  ready(link: MachineLink): void;
   /** Takes a connection out of use without suspecting the machine. If it was ready, it still renews the lease. */
   replace(link: MachineLink, message: string): void;
   /** The current connection has ended or was retired, or an attempt has failed. */
@@ -44,7 +43,7 @@ const INTERRUPTION_MS_MAX = 2_000;
 
 export function createContact({ context, machineId, seen, limitMs, onAway }: ContactOptions): Contact {
   const { clock, view } = context;
-  let current: RetirableLink | undefined;
+  let current: MachineLink | undefined;
   let retired: RetiredConnection | undefined;
 
   const lease = createMachineLease(machineId, context, (to, reason, answer) => {
@@ -68,7 +67,7 @@ export function createContact({ context, machineId, seen, limitMs, onAway }: Con
     retired = { registration, mayRenew };
     lease.use(registration, mayRenew);
     const cancel = clock.after(limitMs(), () => disconnect(registration));
-    void current.retire(reason).then(() => {
+    void current.commands.retire(reason).then(() => {
       cancel();
       if (registration !== retired?.registration) return;
       if (seen.obeysSinceMs !== undefined) tolerate();
@@ -102,7 +101,7 @@ export function createContact({ context, machineId, seen, limitMs, onAway }: Con
     closeRetired();
     seen.obeysSinceMs = clock.now();
   };
-  const ready = (link: RetirableLink): void => {
+  const ready = (link: MachineLink): void => {
     current = link;
   };
   const replace = (link: MachineLink, message: string): void => {

@@ -23,7 +23,6 @@ import { proposeUntilTaken, resultOf } from "../propose.ts";
 import { createContact, withdrawEarly } from "./contact.ts";
 import { Lapse, type MachineLease, startGuards } from "./lease.ts";
 import { keepConnecting, type Serve } from "./reconnection.ts";
-import { type RetirableLink, retirable } from "./retirable-link.ts";
 import { createUnitQueue, type UnitQueue } from "./unit-queue.ts";
 import { createUnitWork, type UnitWork } from "./unit-work.ts";
 
@@ -134,7 +133,7 @@ export function createMachineController(
         await withdrawEarly(context, to);
       if (attempt.isRegistered) await renewAtOnce(context, machineId, to, renewOver, turn.wait);
     };
-    const to = retirable(await context.connect(machine, over.signal, onRegistered, attempt.isSilent));
+    const to = await context.connect(machine, over.signal, onRegistered, attempt.isSilent);
     link = to;
     seen.capacity = to.inventory.capacity;
     const settingUp = setUpMachine(context, machineId, to, attempt.lapsed, () => renewOver(to.registration));
@@ -147,7 +146,7 @@ export function createMachineController(
     lease.use(to);
     events.onRenewable(controller);
   };
-  const becomeReady = (prepared: UnitControl, to: RetirableLink): void => {
+  const becomeReady = (prepared: UnitControl, to: MachineLink): void => {
     turn.leave();
     control = prepared;
     contact.ready(to);

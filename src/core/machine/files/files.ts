@@ -26,20 +26,22 @@ const batchLimitMs = 60_000;
 /** `files` with checks of paths and lengths, a time limit and the end of the connection. */
 export function guardedFiles(files: Files, { at, clock, life, patienceMs }: Connection): Files {
   const limitMs = scaleTimeout(batchLimitMs, { patienceMs });
-  const guard = <T>(work: Promise<T>) =>
-    withDeadline(life.during(work), { clock, limitMs, what: "files", at });
+  const guard = <T>(work: () => Promise<T>): Promise<T> => {
+    if (life.reason) throw life.reason;
+    return withDeadline(life.during(work()), { clock, limitMs, what: "files", at });
+  };
   return {
     write: async (list) => {
       for (const file of list) checkFile(file, at);
-      if (list.length > 0) await guard(files.write(list));
+      if (list.length > 0) await guard(() => files.write(list));
     },
     remove: async (paths) => {
       for (const path of paths) checkPath(path, at);
-      if (paths.length > 0) await guard(files.remove(paths));
+      if (paths.length > 0) await guard(() => files.remove(paths));
     },
     read: async (paths) => {
       for (const path of paths) checkPath(path, at);
-      return paths.length > 0 ? guard(files.read(paths)) : new Map();
+      return paths.length > 0 ? guard(() => files.read(paths)) : new Map();
     },
   };
 }

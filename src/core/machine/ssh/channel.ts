@@ -111,7 +111,7 @@ function open<T extends ClientChannel | SFTPWrapper>(
     });
   });
   const limitMs = scaleTimeout(openLimitMs, connection);
-  return withDeadline(opening, { clock, limitMs, what: `opening ${what}`, at }, discard);
+  return withDeadline(life.during(opening), { clock, limitMs, what: `opening ${what}`, at }, discard);
 }
 
 /** An abandoned channel would count towards MaxSessions for as long as the connection lasts. */

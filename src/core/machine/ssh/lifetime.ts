@@ -43,6 +43,25 @@ export function createLifetime(): Lifetime {
   };
 }
 
+/** The lifetime of a connection's commands. It ends with the connection, and the connection ends with it unless it is retired. */
+export interface CommandLifetime extends Lifetime {
+  /** Ends only the commands. Resolves when the connection has ended too. */
+  retire(reason: FlotillaError): Promise<FlotillaError>;
+}
+
+export function createCommandLifetime(connection: Lifetime): CommandLifetime {
+  const commands = createLifetime();
+  const detach = commands.onEnd(connection.end);
+  connection.onEnd(commands.end);
+  return Object.assign(commands, {
+    retire: (reason: FlotillaError): Promise<FlotillaError> => {
+      detach();
+      commands.end(reason);
+      return connection.ended;
+    },
+  });
+}
+
 /** The reason when this side closes a connection. */
 export const closedByUs = (at: string): FlotillaError =>
   new FlotillaError("closed", "the connection was closed locally", { at });

@@ -57,7 +57,7 @@ export async function delayShutdown(connection: Connection): Promise<Shutdown> {
         const before = isComing;
         isComing = word === "true";
         if (before === undefined) resolve();
-        else if (before !== isComing) listener(isComing);
+        else if (before !== isComing && !connection.life.reason) listener(isComing);
       },
       malformed,
     );

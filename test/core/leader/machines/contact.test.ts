@@ -1,30 +1,26 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createContact } from "../../../../src/core/leader/machines/contact.ts";
-import { retirable } from "../../../../src/core/leader/machines/retirable-link.ts";
 import { testCluster } from "../../cluster/state.ts";
 import { fakeMachine } from "../link.ts";
 import { testContext } from "../test-context.ts";
 
-/** A ready machine that has answered neither a renewal nor a start for a second, and is suspect. */
+/** A ready machine that has answered no renewal for a second, and is suspect. */
 async function silentMachine() {
   const cluster = testCluster("m1");
   const base = testContext(cluster);
   const placed = new Set(["db.service"]);
   const context = { ...base, view: { ...base.view, placedOn: () => placed } };
-  const raw = fakeMachine("m1").link;
+  const fake = fakeMachine("m1").link;
   const answers = [];
-  const starts = [];
-  raw.registration.renew = () => new Promise((resolve) => answers.push(resolve));
-  raw.start = (unit) => new Promise(() => starts.push(unit));
-  const link = retirable(raw);
+  const renew = () => new Promise((resolve) => answers.push(resolve));
+  const link = { ...fake, closed: fake.commands.ended, registration: { ...fake.registration, renew } };
   const seen = { obeysSinceMs: 0, toleratedUntilMs: 0 };
   const onAway = () => void context.propose({ kind: "suspect", machine: "m1", reason: "silence" });
   const contact = createContact({ context, machineId: "m1", seen, limitMs: () => 15_000, onAway });
   contact.ready(link);
   contact.lease.use(link.registration);
   void link.closed.then(contact.lost);
-  const start = link.start("db.service").catch(({ code }) => code);
   void contact.lease.prepare()();
   await context.clock.advance(1_000);
   const status = () => cluster.state.machines.get("m1").status;
@@ -33,15 +29,13 @@ async function silentMachine() {
     answers.shift()("ok");
     await new Promise(setImmediate);
   };
-  return { clock: context.clock, lease: contact.lease, link, placed, start, starts, status, answer };
+  return { clock: context.clock, lease: contact.lease, link, placed, status, answer };
 }
 
-test("nothing waits for a silent connection, and it takes no more commands", async () => {
-  const { lease, link, start, starts } = await silentMachine();
-  assert.is(await start, "machine-silent");
+test("a handover does not wait for a silent connection", async () => {
+  const { lease, link } = await silentMachine();
+  assert.is((await link.closed).code, "machine-silent");
   assert.is(await lease.idle(), false);
-  assert.is(await link.start("web.service").catch(({ code }) => code), "machine-silent");
-  assert.equal(starts, ["db.service"]);
 });
 
 test("a late answer resumes the renewals, for a limited time", async () => {

@@ -1,7 +1,12 @@
 import { isLeaseTarget, namesOf } from "../../../../src/core/lease/paths.ts";
 import type { MachineLink, Registration } from "../../../../src/core/machine/link.ts";
 import { openSession } from "../../../../src/core/machine/session.ts";
-import { scaleTimeout, withDeadline } from "../../../../src/core/machine/ssh/lifetime.ts";
+import {
+  closedByUs,
+  type Lifetime,
+  scaleTimeout,
+  withDeadline,
+} from "../../../../src/core/machine/ssh/lifetime.ts";
 import type { JobResult } from "../../../../src/core/machine/systemd/systemd.ts";
 import type { UnitState } from "../../../../src/core/machine/systemd/unit-state.ts";
 import { parseResolver } from "../../../../src/features/dns/scripts.ts";
@@ -49,12 +54,14 @@ export async function connectSimulated(
 ): Promise<MachineLink> {
   const at = machine.id;
   const boot = await reach(machine, caller, as, world);
-  const connection = openConnection(machine, boot, caller, { ...as, seq: as.nextSeq() }, world);
-  const { life, channel } = connection;
+  const whole = openConnection(machine, boot, caller, { ...as, seq: as.nextSeq() }, world);
+  const { life, channel } = whole;
   const abort = () => life.end(new FlotillaError("aborted", "connecting was given up", { at }));
   as.signal.addEventListener("abort", abort);
   try {
     const session = await openSession(channel, { at, clock: caller.clock, life, stderr: () => "" });
+    const { commands } = session;
+    const connection = limitTo(commands, whole);
     const registration: Registration = {
       inventory: session.inventory,
       get reading() {
@@ -170,8 +177,8 @@ export async function connectSimulated(
       startShutdownUnit: async () => "done",
       onShutdown: connection.announced,
       allowShutdown: () => connection.tellMachine((boot) => boot.shutdown?.allow()),
-      closed: life.ended,
-      close: registration.close,
+      closed: commands.ended,
+      close: (reason = closedByUs(at)) => commands.end(reason),
     };
   } catch (error) {
     life.end(new FlotillaError("closed", "connecting failed", { at, cause: error }));
@@ -180,6 +187,15 @@ export async function connectSimulated(
     as.signal.removeEventListener("abort", abort);
   }
 }
+
+/** The channels besides the session, which carry nothing once `life` has ended. */
+const limitTo = (life: Lifetime, connection: SimulatedConnection): SimulatedConnection => ({
+  ...connection,
+  life,
+  ask: (order) => (life.reason ? Promise.reject(life.reason) : life.during(connection.ask(order))),
+  tell: (event) => connection.tell(() => life.reason || event()),
+  announced: (listener) => connection.announced((isComing) => life.reason || listener(isComing)),
+});
 
 /** Lets the hook `called` fail each of these calls, before or after its effect. */
 function fallible<Calls extends Record<string, (...args: never[]) => Promise<unknown>>>(
