@@ -319,8 +319,24 @@ function* maintenanceProblems(machines: readonly MachineView[]): Generator<Probl
   }
 }
 
+/** One lease serves all machines, so only the one that needs the longest is named. */
+function needlessFenceProblem(machines: readonly MachineView[]): Problem | undefined {
+  const neededMs = ({ needlessFence }: MachineView): number => needlessFence?.suggestedTtlMs ?? 0;
+  const [worst] = machines.toSorted((a, b) => neededMs(b) - neededMs(a));
+  if (!worst?.needlessFence) return undefined;
+  const machine = { id: worst.id, address: worst.address, name: worst.name };
+  const { ttlMs, suggestedTtlMs, toleratedMs } = worst.needlessFence;
+  const summary = `${callMachine(machine)} lost its lease of ${ttlMs / 1000} s, although it had not failed`;
+  return problem("lease-tight", summary, {
+    machine,
+    detail: `to ride out interruptions of ${toleratedMs / 1000} s, set lease.ttl_ms = ${suggestedTtlMs} in cluster.toml, and run bootstrap`,
+  });
+}
+
 /** A slow leader is late on all machines, so only the worst one is named. */
 function* leaseProblems(machines: readonly MachineView[]): Generator<Problem> {
+  const fence = needlessFenceProblem(machines);
+  if (fence) return yield fence;
   const [worst] = machines.toSorted((a, b) => (b.lateRenewal?.afterMs ?? 0) - (a.lateRenewal?.afterMs ?? 0));
   if (!worst?.lateRenewal) return;
   const machine = { id: worst.id, address: worst.address, name: worst.name };

@@ -163,6 +163,10 @@ export const machineView = machineRef.extend({
     .strictObject({ afterMs: z.number(), ttlMs: z.number(), suggestedTtlMs: z.number() })
     .optional()
     .describe("the slowest lease renewal of the last 10 minutes, if it came close to the end of the lease"),
+  needlessFence: z
+    .strictObject({ ttlMs: z.number(), suggestedTtlMs: z.number(), toleratedMs: z.number() })
+    .optional()
+    .describe("present if the lease expired in the last 24 hours, although the machine had not failed"),
   isRebootOverdue: z
     .boolean()
     .optional()

@@ -2,6 +2,7 @@ import { isHolding } from "../../core/cluster/leases.ts";
 import { givenName } from "../../core/cluster/machine-names.ts";
 import { isAwaited } from "../../core/cluster/restore.ts";
 import type { MachineRecord } from "../../core/cluster/state.ts";
+import { findNeedlessFence } from "../../core/leader/decisions/needless-fence.ts";
 import type { Situation } from "../../core/leader/decisions/situation.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { countedClockPpm } from "../../core/lease/clock-error.ts";
@@ -66,6 +67,7 @@ export function viewMachine(
   // The current problem says more than the reason for which the machine was first suspected.
   const problem = controller?.problem ?? machine.statusReason;
   const late = controller?.lease.lateRenewal();
+  const needlessFence = findNeedlessFence(view.state, id, situation().wallMs);
   const reachers = reachability.reachedBy(id);
   return {
     ...agreedMachine(view, machine),
@@ -80,6 +82,7 @@ export function viewMachine(
     ...(late && {
       lateRenewal: { afterMs: late.afterMs, ttlMs: late.ttlMs, suggestedTtlMs: suggestTtlMs(late) },
     }),
+    ...(needlessFence && { needlessFence }),
     ...(controller?.frozenDirectories?.length && { frozenDirectories: controller.frozenDirectories }),
     ...(controller?.pool && { pool: viewPool(controller.pool, controller.poolUsage) }),
     ...(view.state.rebootTurn?.machine === id && isLockOverdue(situation()) && { isRebootOverdue: true }),

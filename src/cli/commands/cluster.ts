@@ -18,10 +18,15 @@ import { findContext, readContexts, writeContexts } from "../connection/contexts
 import { exitCodes } from "../exit.ts";
 import { callMachine } from "../machines/names.ts";
 import { formatTable } from "../output/table.ts";
-import { output, print, printJson, printLines } from "../output/terminal.ts";
+import { output, print, printJson, printLines, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
 import { describeReason } from "../units/failures.ts";
 import { machineNotes } from "./listings.ts";
+
+const SLOW_ANSWER_MS = 3_000;
+const slowAnswerNotice =
+  "The cluster has not answered yet: its members may be busy, down or without a leader, or the network may drop packets.\n" +
+  "flotillactl list-machines --stale needs no leader, and flotillactl bootstrap cluster.toml --dry-run tests the network.";
 
 export function define(cluster: Command): void {
   cluster
@@ -47,7 +52,9 @@ export function define(cluster: Command): void {
     )
     .option("--json", "print the result as JSON")
     .action(async ({ check, json }: { readonly check?: boolean; readonly json?: boolean }, self: Command) => {
-      const status = await askForStatus((await openSession(self)).client);
+      const { client, clock } = await openSession(self);
+      const cancelNotice = clock.after(SLOW_ANSWER_MS, () => tell(slowAnswerNotice));
+      const status = await askForStatus(client).finally(cancelNotice);
       if (check && !status.isHealthy) process.exitCode = exitCodes.failed;
       output({ json }, status, () => formatStatus(status));
     });

@@ -181,12 +181,15 @@ function planKept(
   return { steps: [...push, gate, mark], waitsFor: undefined };
 }
 
+/** Stored events are recognized by this text. */
+export const LEASE_EXPIRED = "the machine's lease expired before a leader with quorum could renew it";
+
 function leaseExpired({ delayS }: Present): string {
   const setting =
     delayS === undefined
       ? "set FailoverDelay= in the unit or raise flotillactl lease --ttl"
       : `raise FailoverDelay= (now ${delayS}s)`;
-  return `the machine's lease expired before a leader with quorum could renew it; to tolerate longer interruptions, ${setting}`;
+  return `${LEASE_EXPIRED}; to tolerate longer interruptions, ${setting}`;
 }
 
 /**

@@ -1,0 +1,52 @@
+import type { ClusterState } from "../../cluster/state.ts";
+import { ttlMaxMs } from "../../lease/bound.ts";
+import { blackoutWithinMs, standardLease } from "../../lease/tolerance.ts";
+import { LEASE_EXPIRED } from "../../reconcile/plan.ts";
+
+/** A machine's lease expired, but the machine returned in the same boot. */
+export interface NeedlessFence {
+  readonly ttlMs: number;
+  readonly suggestedTtlMs: number;
+  /** The blackout that the suggested TTL rides out. */
+  readonly toleratedMs: number;
+}
+
+const REMEMBERED_MS = 24 * 3_600_000;
+/** A longer absence is an outage, which a lease is not meant to cover. */
+const ABSENCE_MS_MAX = 20_000;
+const MARGIN_MS = 3_000;
+
+/**
+ * Finds the longest recent one under the present lease. It reads the events, because a blackout often changes the leader too. They
+ * do not tell how long the quorum was lost, so the suggestion is then only the next step.
+ */
+export function findNeedlessFence(
+  { events, lease: { ttlMs } }: ClusterState,
+  machine: string,
+  wallMs: number,
+): NeedlessFence | undefined {
+  let suspectedAt: number | undefined;
+  let absentMs = 0;
+  let hasFailedOver = false;
+  let absences: number[] = [];
+  for (const event of events) {
+    if (event.kind === "lease") absences = [];
+    if (event.machine !== machine || "message" in event) continue;
+    let isFenced = event.kind === "restarted" && event.reason.includes(LEASE_EXPIRED);
+    if (event.kind === "suspect") suspectedAt = event.at;
+    if (event.kind === "released" && event.proof.kind === "lease-bound") hasFailedOver = true;
+    if (event.kind === "machine-up") {
+      absentMs = event.hasRebooted ? 0 : event.at - (suspectedAt ?? event.at);
+      isFenced = hasFailedOver && !event.hasRebooted;
+      hasFailedOver = false;
+      suspectedAt = undefined;
+    }
+    if (isFenced && absentMs <= ABSENCE_MS_MAX && wallMs - event.at < REMEMBERED_MS) absences.push(absentMs);
+  }
+  if (absences.length === 0) return undefined;
+  // A machine is suspected within one TTL of its last answer.
+  const neededMs = Math.ceil((ttlMs + Math.max(...absences) + MARGIN_MS) / 1000) * 1000;
+  const suggestedTtlMs = Math.max(neededMs, standardLease.ttlMs);
+  if (suggestedTtlMs > ttlMaxMs) return undefined;
+  return { ttlMs, suggestedTtlMs, toleratedMs: blackoutWithinMs(suggestedTtlMs) };
+}
