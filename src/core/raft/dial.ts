@@ -1,4 +1,4 @@
-import { connect, type Socket } from "node:net";
+import { connect, isIP, type Socket } from "node:net";
 import type { Clock } from "../../util/clock.ts";
 import type { Address } from "./address.ts";
 
@@ -17,21 +17,28 @@ interface DialListener {
  */
 export function dial(place: Address, clock: Clock, listener: DialListener): () => void {
   let attempts: Socket[] = [];
+  let isResolving = false;
   let cancelNext = () => {};
   const stop = (): void => {
     cancelNext();
     for (const socket of attempts) socket.destroy();
   };
   const attempt = (): void => {
+    cancelNext = clock.after(ATTEMPT_INTERVAL_MS, attempt);
+    // A lookup cannot be cancelled, so without a name server they would pile up in the thread pool.
+    if (isResolving) return;
+    isResolving = isIP(place.host) === 0;
     const socket = connect(place, () => {
       attempts = attempts.filter((other) => other !== socket);
       stop();
       listener.connected(socket);
     });
+    socket.once("lookup", () => {
+      isResolving = false;
+    });
     socket.on("error", listener.failed);
     attempts.push(socket);
     if (attempts.length > ATTEMPTS_MAX) attempts.shift()?.destroy();
-    cancelNext = clock.after(ATTEMPT_INTERVAL_MS, attempt);
   };
   attempt();
   return stop;
