@@ -3,6 +3,7 @@ import { createServer } from "node:http";
 import { json } from "node:stream/consumers";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { standardLease } from "../../src/core/lease/tolerance.ts";
 import { openNotifier } from "../../src/daemon/monitor/notifier.ts";
 import { silentLog } from "../../src/util/log.ts";
 import { leading } from "../core/leader/leading.ts";
@@ -205,6 +206,20 @@ test("a member reports the loss of quorum, but not an election or its own start"
     await run(20);
   }
   assert.equal(kinds(), ["no-quorum firing", "no-quorum resolved"]);
+});
+
+test("a loss of quorum that the lease rides out is not notified", async () => {
+  const cluster = await leading("m1");
+  cluster.replica.state.lease = standardLease;
+  let leader: string | undefined = "here";
+  const status = () => ({ ...cluster.consensus.status(), leader });
+  const { run } = await notifierOf({ ...cluster, consensus: { ...cluster.consensus, status } });
+  await run(2);
+  leader = undefined;
+  await run(8);
+  assert.equal(kinds(), []);
+  await run(6);
+  assert.equal(kinds(), ["no-quorum firing"]);
 });
 
 test("a service that passes its health check is healthy again", async () => {

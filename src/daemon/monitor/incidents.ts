@@ -6,7 +6,7 @@ import { announce, conclude, DETAILS_MAX, isLoss, type Occasion } from "./notifi
 import { OUTAGE, type Subjects } from "./subjects.ts";
 
 const FIRE_AFTER_MS = 15_000;
-/** Longer than an election, and about as long as exclusive units keep running without a leader. */
+/** Longer than an election. A longer TTL takes its place, because exclusive units keep running that long without a leader. */
 const QUORUM_AFTER_MS = 3_000;
 /** Longer than the default failover delay, so that the failover itself is the first notification. */
 const UNREACHABLE_AFTER_MS = 60_000;
@@ -26,6 +26,7 @@ export interface Observation {
   readonly events: readonly { readonly alert: Alert; readonly since: number }[];
   readonly nowMs: number;
   readonly wallMs: number;
+  readonly ttlMs: number;
 }
 
 /** What one observation says about one incident. */
@@ -61,7 +62,7 @@ export function createIncidentTracker(
 
   function collect(
     ledger: Ledger,
-    { subjects, problems, events, nowMs, wallMs }: Observation,
+    { subjects, problems, events, nowMs, wallMs, ttlMs }: Observation,
   ): Map<string, Findings> {
     const all = new Map<string, Findings>();
     const findingsOf = (key: string, name: string, since: number): Findings => {
@@ -93,7 +94,7 @@ export function createIncidentTracker(
       const findings = findingsOf(`${topic}/${name}`, name, Math.round(wallMs - (nowMs - firstMs)));
       const alert = alertOf(problem, id, wallMs);
       findings.problems.push(alert);
-      if (nowMs - expectedMs >= delayOf(problem, unreachable.has(name))) findings.due.push(alert);
+      if (nowMs - expectedMs >= delayOf(problem, unreachable.has(name), ttlMs)) findings.due.push(alert);
     }
     return all;
   }
@@ -119,9 +120,10 @@ export function createIncidentTracker(
   };
 }
 
-function delayOf({ kind }: Problem, isUnreachable: boolean): number {
+function delayOf({ kind }: Problem, isUnreachable: boolean, ttlMs: number): number {
   if (isUnreachable) return UNREACHABLE_AFTER_MS;
-  return kind === "backup-failed" ? 0 : kind === "no-quorum" ? QUORUM_AFTER_MS : FIRE_AFTER_MS;
+  if (kind === "no-quorum") return Math.max(QUORUM_AFTER_MS, ttlMs);
+  return kind === "backup-failed" ? 0 : FIRE_AFTER_MS;
 }
 
 const alertOf = (problem: Problem, id: string, wallMs: number): Alert => ({

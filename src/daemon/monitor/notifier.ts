@@ -135,7 +135,8 @@ export async function openNotifier(
         ledger.outbox.length > 0 || [...ledger.incidents.values()].some(({ held }) => held.length > 0);
       // An event must not be judged again after the history that explains it has expired.
       if (events.length === 0 && !isHolding) skipTo(formatId(numbered(state.events).at(-1)?.id ?? position));
-      await record(store, trackCluster(ledger, { subjects, problems, events, nowMs, wallMs }));
+      const { ttlMs } = state.lease;
+      await record(store, trackCluster(ledger, { subjects, problems, events, nowMs, wallMs, ttlMs }));
     },
     checkQuorum: () => {
       const { leader, voters } = consensus.status();
@@ -149,9 +150,10 @@ export async function openNotifier(
       const problems = isLost
         ? [{ ...noQuorum, detail: `${noQuorum.detail} (as seen by member ${consensus.id})` }]
         : [];
+      const { ttlMs } = replica.state.lease;
       return record(
         quorum,
-        trackQuorum(quorum.ledger, { subjects: clusterAlone, problems, events: [], nowMs, wallMs }),
+        trackQuorum(quorum.ledger, { subjects: clusterAlone, problems, events: [], nowMs, wallMs, ttlMs }),
       );
     },
     deliver: () => {
