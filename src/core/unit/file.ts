@@ -62,6 +62,16 @@ export function parseUnitFile(text: string, source: string): UnitFile {
     } else if (section === undefined) entries.push({ kind: "stray", line, text });
     else {
       const equals = content.indexOf("=");
+      const broken = equals < 0 && entries.slice(-2).findLast(({ text }) => /\\[ \t]+[\r\n]+$/.test(text));
+      if (broken)
+        throw new FlotillaError(
+          "unit-file-invalid",
+          "white space after the backslash keeps the line from being continued",
+          {
+            at: `${source}:${broken.line + broken.text.trimEnd().split("\n").length - 1}`,
+            hint: "make the backslash the last character of the line",
+          },
+        );
       if (equals < 0) throw refuse(`missing "=" in ${JSON.stringify(content)}`, "use the form Key=value");
       const key = strip(content.slice(0, equals));
       if (key === "") throw refuse('missing option name before "="', "use the form Key=value");
@@ -71,6 +81,16 @@ export function parseUnitFile(text: string, source: string): UnitFile {
     }
   }
   return { source, entries };
+}
+
+/** For two files with the same hash. fleet's hash ignores an empty line after a backslash, although that ends the setting. */
+export function hasSameValues(one: string, other: string): boolean {
+  const valuesOf = (text: string): string =>
+    parseUnitFile(text, "unit file")
+      .entries.flatMap((entry) => (entry.kind === "assignment" ? entry.value : []))
+      .sort()
+      .join("\n");
+  return valuesOf(one) === valuesOf(other);
 }
 
 /** The text that was parsed, unchanged. */

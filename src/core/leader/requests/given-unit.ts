@@ -1,6 +1,7 @@
 import { FlotillaError } from "../../../util/error.ts";
 import type { View } from "../../schedule/view.ts";
 import { type Attachment, dropInMode } from "../../unit/attachment.ts";
+import { hasSameValues } from "../../unit/file.ts";
 import { isLiveChange } from "../../unit/live-change.ts";
 import { type GivenFile, parseUnit, parseUnitWith, type Unit } from "../../unit/unit.ts";
 
@@ -49,7 +50,13 @@ const filesOfUnit = ({ state }: View, name: string): readonly Attachment[] =>
 function isReworded({ state }: View, { name, hash, text, attachments }: Unit): boolean {
   const known = state.units.get(name);
   const isSame = JSON.stringify(known?.files ?? []) === JSON.stringify(attachments);
-  return known !== undefined && known.hash === hash && known.text !== text && isSame;
+  return (
+    known !== undefined &&
+    known.hash === hash &&
+    known.text !== text &&
+    isSame &&
+    hasSameValues(known.text, text)
+  );
 }
 
 /** Whether the definition has changed in a way that restarts nothing. */

@@ -6,6 +6,7 @@ import type { Candidate, KnownUnit } from "../../../cli/units/resolve.ts";
 import { isGlob, matchesUnit } from "../../../cli/units/selection.ts";
 import { judge } from "../../../cli/units/wait.ts";
 import { type Catalog, closureOf } from "../../../core/schedule/catalog.ts";
+import { hasSameValues } from "../../../core/unit/file.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { isPart, ownedBy } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
@@ -276,7 +277,8 @@ export function compareDefinitions(source: SourceUnit, known: KnownUnit | undefi
   if (known === undefined || known.isDestroyed) return "new";
   if (known.hash !== source.unit.hash) return "changed";
   if (differenceOf(source, known).length === 0) return "same";
-  return known.text === source.unit.text ? "changed" : "reworded";
+  const { text } = source.unit;
+  return known.text !== text && hasSameValues(known.text ?? text, text) ? "reworded" : "changed";
 }
 
 /** Generated units are never owned, because the cluster creates and removes them. */
