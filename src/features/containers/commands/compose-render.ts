@@ -9,6 +9,7 @@ import { FlotillaError } from "../../../util/error.ts";
 import { expectDistinctFiles } from "../../../util/file-identity.ts";
 import { checksumOf } from "../../artifacts/commands/checksum.ts";
 import type { Conversion } from "../decisions/compose/convert.ts";
+import { imagesToPull } from "../decisions/compose/images.ts";
 import { header, type OutputFile } from "../decisions/compose/unit.ts";
 import { summarizeWarnings } from "../decisions/compose/warnings.ts";
 import { isQuadlet, quadletDirectory, serviceOf } from "../options.ts";
@@ -34,13 +35,20 @@ export async function renderCompose(path: string, { output, diff }: Options): Pr
       "the output directory must not be that of the Compose file",
       "apply would find each unit twice",
     );
-  const conversion = convertIn(directory, basename(path), undefined, {
-    deployed: await readRendered(output),
-  });
+  const deployed = await readRendered(output);
+  let conversion = convertIn(directory, basename(path), undefined, { deployed });
+  const pulledImages = imagesToPull(conversion.builds, deployed);
+  if (pulledImages.length > 0)
+    conversion = convertIn(directory, basename(path), undefined, { deployed, pulledImages });
   const { listings, findings: ofArchives } = listArchives(directory, conversion);
   const findings = [...conversion.findings, ...ofArchives];
   refuseFindings(findings, "error");
   for (const { at, message } of summarizeWarnings(findings)) tell(`Warning: ${at}: ${message}`);
+  for (const [unit, policy] of Object.entries(conversion.pullPolicies))
+    if (policy === "always")
+      tell(
+        `Warning: ${unit}: the rendered files lack pull_policy: always; use apply --pull, or without a cluster add Pull=always to [Container]`,
+      );
   for (const { image, context } of conversion.builds)
     tell(`Note: render builds no image; build ${image} from ${pathIn(directory, context)}`);
   if (output === undefined) return printUnits(conversion);
