@@ -18,6 +18,7 @@ export const hostPackages: readonly HostPackage[] = [
   { name: "perl-base", provides: "perl" },
   { name: "podman", provides: "podman" },
   { name: "postgresql", provides: "/var/lib/dpkg/info/postgresql.list" },
+  { name: "python3-jinja2", provides: "/usr/lib/python3/dist-packages/jinja2" },
   { name: "restic", provides: "restic" },
   { name: "prometheus", provides: "promtool" },
   { name: "shellcheck", provides: "shellcheck" },

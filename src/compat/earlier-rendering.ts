@@ -2,7 +2,7 @@ import { basename } from "node:path";
 import type { UnitView } from "../api/contract/unit.ts";
 import type { UnitArgument } from "../cli/arguments/unit-args.ts";
 import { type LocalUnit, readLocalUnit, readText } from "../cli/units/local-unit.ts";
-import { parseUnitFile } from "../core/unit/file.ts";
+import { hasSameValues, parseUnitFile } from "../core/unit/file.ts";
 import { type GivenFile, parseUnit, unitHash } from "../core/unit/unit.ts";
 import { projectOf, withoutMembership } from "../features/containers/options/compose.ts";
 import { isQuadlet } from "../features/containers/options.ts";
@@ -14,15 +14,25 @@ import { isShippedScript } from "../features/containers/scripts/compose.ts";
 const hashOf = (text: string): string => unitHash(parseUnitFile(text, "unit file")).slice(0, 12);
 const marker = (text: string): string => `# Flotilla rendering ${hashOf(text)} supersedes `;
 
+const STAMP = "\n# Rendered by Flotilla 0.9 or later\n";
+
+/**
+ * The text to submit for a user's template. Earlier releases computed some expressions wrongly, so their rendering of new values can
+ * equal today's rendering of the old ones. A comment rules this out for the next change. An unchanged unit does not get it.
+ */
+export const withStamp = (text: string, inCluster: string | undefined): string =>
+  text === inCluster ? text : text.replace(/\n?$/, "\n") + STAMP;
+
 /** Whether the cluster's text differs from the local text only because an earlier release rendered or shipped it. */
 export async function isEarlierRendering(
   { name, earlier }: UnitArgument,
   local: string,
   inCluster: string,
 ): Promise<boolean> {
-  if (local === inCluster) return false;
+  if (local === inCluster || inCluster.endsWith(STAMP)) return false;
   const hash = hashOf(inCluster);
-  if (hash === hashOf(local)) return false;
+  if (hash === hashOf(local))
+    return !hasSameValues(local, inCluster) && ((await earlier?.()) ?? []).includes(inCluster);
   if (hash === hashOf(withoutMembership(local))) return true;
   if (local.split(marker(local))[1]?.includes(hash)) return true;
   return (await (earlier?.() ?? earlierVersions(`units/${name}`, local))).map(hashOf).includes(hash);
@@ -120,6 +130,9 @@ export function withEarlierHashes(text: string, earlier: readonly string[]): str
   hashes.delete(hashOf(text));
   return hashes.size === 0 ? text : `${text.replace(/\n?$/, "\n")}${marker(text)}${[...hashes].join(" ")}\n`;
 }
+
+export const withoutEarlierHashes = (text: string): string =>
+  text.replace(/(?<=\n)# Flotilla rendering \w+ supersedes .*\n$/, "");
 
 export const newerRenderingNote = (name: string, command: string): string =>
   `Note: ${name} keeps its definition from an earlier release. To update it, use ${command}; this restarts the unit if it is running.`;

@@ -6,17 +6,24 @@ import { findShippedDirectory } from "../template/find.ts";
 /** The templates, hooks, backup scripts and example units of an earlier release, by path: `templates/redis.service.njk`. */
 export type ReleasedFiles = Readonly<Record<string, string>>;
 
-let releases: Promise<ReleasedFiles[]> | undefined;
+let archives: Promise<[file: string, ReleasedFiles][]> | undefined;
+const readOnce = (): NonNullable<typeof archives> => (archives ??= readArchives());
 
 /** Reads the archives that archive-templates.mjs wrote. */
-export const readReleases = (): Promise<ReleasedFiles[]> => (releases ??= readArchives());
+export const readReleases = async (): Promise<ReleasedFiles[]> =>
+  (await readOnce()).map(([, files]) => files);
 
-async function readArchives(): Promise<ReleasedFiles[]> {
+export const readRelease = async (commit: string): Promise<ReleasedFiles | undefined> =>
+  new Map(await readOnce()).get(`${commit}.json.gz`);
+
+async function readArchives(): Promise<[string, ReleasedFiles][]> {
   const shipped = await findShippedDirectory();
   if (shipped === undefined) return [];
   const directory = join(shipped, "released");
-  const read = async (name: string): Promise<ReleasedFiles> =>
-    JSON.parse(gunzipSync(await readFile(join(directory, name))).toString());
+  const read = async (name: string): Promise<[string, ReleasedFiles]> => [
+    name,
+    JSON.parse(gunzipSync(await readFile(join(directory, name))).toString()),
+  ];
   return Promise.all(
     (await readdir(directory))
       .filter((name) => name.endsWith(".json.gz"))

@@ -3,6 +3,7 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { FlotillaError } from "../util/error.ts";
 import { readSettings } from "../util/text-file.ts";
+import { isTemplateFile } from "./file-name.ts";
 import { parseTemplate, type Template } from "./template.ts";
 
 /**
@@ -19,7 +20,7 @@ export async function findTemplate(argument: string): Promise<Template> {
   if (shipped !== undefined) return parseTemplate(file, shipped);
   const names = (await shippedFiles(directory)).map((one) => one.replace(/\.njk$/, ""));
   throw new FlotillaError("template-not-found", `no such template: ${argument}`, {
-    hint: `specify the path of a .njk file, or a built-in template: ${names.join(", ")}`,
+    hint: `specify the path of a .njk or .j2 file, or a built-in template: ${names.join(", ")}`,
   });
 }
 
@@ -46,10 +47,6 @@ export async function readShipped(name: string): Promise<string | undefined> {
 export async function isShippedFile(path: string, text: string): Promise<boolean> {
   const directory = await findShippedDirectory();
   return directory !== undefined && (await readIfThere(join(directory, "..", path))) === text;
-}
-
-function isTemplateFile(name: string): boolean {
-  return name.endsWith(".njk");
 }
 
 async function shippedFiles(directory: string): Promise<string[]> {

@@ -3,7 +3,7 @@
 // for each removed line break, and resolved afterwards.
 
 import { splitWords } from "../core/unit/values.ts";
-import type { Syntax } from "./syntax.ts";
+import type { Syntax } from "./language/parser.ts";
 
 // No value can contain the markers. The first two are white space, so that `trim` removes them.
 const BREAK = "\f";
@@ -11,7 +11,9 @@ const BREAK = "\f";
 const ITEM = "\v";
 /** Stands for a comment that is alone on its line. */
 const COMMENT = "\x01";
-const markers = new RegExp(`([${BREAK}${ITEM}${COMMENT}]+)`, "g");
+/** Stands for the indentation of a tag, which Jinja2 would print. */
+const INDENTATION = "\x02";
+const markers = new RegExp(`([${BREAK}${ITEM}${COMMENT}${INDENTATION}]+)`, "g");
 
 /** Renders a template so that no tag joins two settings. `warn` is called where the output leaves that open. */
 export function renderKeepingLines(
@@ -32,6 +34,26 @@ export function renderKeepingLines(
   );
 }
 
+/** Renders a .j2 file, whose tags join lines as in Ansible. `warn` is called if they join two settings. */
+export const renderJoiningLines: typeof renderKeepingLines = (text, syntax, render, warn) => {
+  const output = render(text);
+  const linesOf = (unit: string): string[] =>
+    unit
+      .replace(/\\\r?\n/g, "\\")
+      .split("\n")
+      .map((line) => line.replace(/\s/g, ""));
+  const joined = new Set(linesOf(output));
+  // Jinja2 removes the line break after a comment too, so a comment needs no marker.
+  const tokens = syntax.tokens.filter(({ type }) => type !== "comment");
+  const separate = resolveMarkers(render(withMarkers(text, { ...syntax, tokens }, false)), () => {});
+  const key = linesOf(separate)
+    .filter((line) => !joined.has(line))
+    .map(keyOf)
+    .find(Boolean);
+  if (key) warn(`a tag joins ${key}= with another line, as in Ansible; put an empty line between them`);
+  return text.endsWith("\n") ? output.replace(/\n?$/, "\n") : output;
+};
+
 /** Adds tags that print markers. Line numbers and all other output stay the same. */
 function withMarkers(text: string, { tokens }: Syntax, isInCaptures: boolean): string {
   let result = "";
@@ -51,6 +73,8 @@ function withMarkers(text: string, { tokens }: Syntax, isInCaptures: boolean): s
       const isItem = /^(\{%[^%]*%\} *)?\{\{/.test(text.slice(start));
       if (value[2] === "-" && before?.type === "data" && /\n[ \t]*$/.test(before.value))
         insert(start, `{{- "${isItem ? ITEM : BREAK}" }}`);
+      const isIndented = value === "{%" && /[^-]%\}\r?\n[ \t]+$/.test(text.slice(0, start));
+      if (isIndented && captures === 0) insert(start, `{% if true %}${INDENTATION}{% endif %}`);
     }
     if (type !== "comment" && !type.endsWith("-end")) continue;
     const words = type === "block-end" ? tokens.slice(opening + 1, index).map((token) => token.value) : [];
@@ -61,8 +85,10 @@ function withMarkers(text: string, { tokens }: Syntax, isInCaptures: boolean): s
     const end = start + value.length;
     const rest = text.slice(end);
     const isItem = isCapture || (/^(for|if|elif|else)$/.test(tag) && /^\s*\{\{/.test(rest));
-    const marker = isItem ? ITEM : BREAK;
-    if (tag === "switch") continue;
+    // The first line of a block that follows a backslash is meant to continue the setting.
+    const isContinued = /^(for|if)$/.test(tag) && /\\\r?\n[ \t]*$/.test(tokens[opening - 1]?.value ?? "");
+    const marker = isItem || isContinued ? ITEM : BREAK;
+    if (tag === "switch" || value === "+%}") continue;
     if (tag === "raw" || tag === "verbatim") {
       if (/^\r?\n/.test(rest)) insert(end + rest.indexOf("\n") + 1, marker);
     } else if (value.at(-3) === "-") {
@@ -103,6 +129,10 @@ function resolveMarkers(output: string, warn: (message: string) => void): string
           `line ${result.split("\n").length} continues with a value that looks like a line of its own; put an empty line before the tag to separate them, or the value on the tag's line to join them`,
         );
     }
+    if (piece.includes(INDENTATION) && /[^\s=,:]$/.test(position.line) && /^[^\s,:]/.test(rest))
+      warn(
+        `line ${result.split("\n").length} joins two words, because the indentation of a tag is removed, unlike in Jinja2; put a space after the tag, or write {%- to join them`,
+      );
     if (piece.includes(COMMENT) && position.continued !== "" && position.line.trim() === "") {
       // An empty line in place of the comment would cut the setting short.
       const { length } = /^\r?\n(?=[ \t]*\S)/.exec(rest)?.[0] ?? "";
@@ -138,6 +168,21 @@ const isSection = (text: string): boolean => /^[ \t]*\[[A-Z][\w -]*\](?=[ \t]*(\
 /** Options are in CamelCase, unlike environment variables and mount options. */
 const isOption = (key = ""): boolean => /^(X-.*|[A-Z][A-Z\d]*[a-z][A-Za-z\d]*|CPU|IPTOS|IPTTL)$/.test(key);
 
+const serviceOptions = `X-.* Accept Backlog Delegate Environment(File)? Group Nice Personality Service Slice Sockets Type UMask User
+  (Exec|Limit|Memory|CPU|IO|BlockIO|NUMA|OOM|ManagedOOM|Tasks|Startup|StartLimit|Protect|Restrict|SystemCall|Syslog|TTY|Utmp|Smack|SELinux|USB)[A-Z]\\w*
+  Restart\\w* Root(Directory|Hash|Image|Verity|Ephemeral)\\w* Standard(Input|Output|Error)\\w* (Load|Set|Import)Credential\\w*
+  (Working|Runtime|State|Cache|Logs|Configuration)Directory\\w* Private(Tmp|Devices|Network|Users|Mounts|IPC|PIDs)
+  \\w+(Sec|Paths|Directories|Images|Signal|Accounting|FailureMode|NamespacePath|FilterPath) (Pass|Unset|SetLogin)Environment
+  Allowed(CPUs|MemoryNodes) AmbientCapabilities AppArmorProfile BPFProgram BusName CapabilityBoundingSet Coredump\\w+ DefaultMemory\\w+
+  Device(Allow|Policy) DisableControllers DynamicUser ExitType FailureAction FileDescriptor\\w+ GuessMainPID IPAddress(Allow|Deny)
+  IgnoreSIGPIPE (Keyring|Kill)Mode Listen(Stream|Datagram|FIFO) LockPersonality Log(ExtraFields|FilterPatterns|LevelMax|Namespace|RateLimitBurst)
+  Mount(APIVFS|Flags) NoNewPrivileges NonBlocking NotifyAccess OpenFile PAMName PIDFile PermissionsStartOnly ProcSubset RebootArgument
+  RemainAfterExit RemoveIPC SecureBits SendSIG\\w+ Socket(Bind\\w+|User|Group|Mode) SuccessExitStatus SupplementaryGroups TemporaryFileSystem`;
+const serviceOption = new RegExp(`^(${serviceOptions.split(/\s+/).join("|")})$`);
+
+/** Arguments and environment variables can be in CamelCase too, so only one of systemd's options ends their continuation. */
+const isServiceOption = (key = ""): boolean => isOption(key) && serviceOption.test(key);
+
 /** Common options whose values never have an item of the form NAME=VALUE. */
 const takesNoAssignments = (key: string): boolean =>
   /^(After|Before|Wants|Requires|BindsTo|PartOf|Conflicts|(Wanted|Required)By|Type|User|\w*Groups?|Nice|Restart|\w+(Sec|Paths|Directory|File)|(Limit|Memory|CPU)\w+)$/.test(
@@ -164,7 +209,8 @@ function needsBreak({ continued, line }: Position, rest: string, isItem: boolean
   if (line.trim() === "") {
     const next = rest.replace(/^([ \t]*[#;].*\r?\n)+/, "");
     const isIndented = (line + next).search(/\S/) > continued.search(/\S/);
-    return isSection(next) || (isOption(keyOf(next)) && !isIndented && !isItem);
+    const isNextOption = /^(Exec|Environment$)/.test(ownKey) ? isServiceOption : isOption;
+    return isSection(next) || (isNextOption(keyOf(next)) && !isIndented && !isItem);
   }
   if (isSection(rest) || isComment(rest)) return !isItem;
   if (key === undefined) return false;

@@ -1,5 +1,7 @@
 // Parsers keep neither the spelling of a number nor more than about 16 of its digits.
 
+import { isTable } from "./template.ts";
+
 /** The strings and comments of TOML or JSON, which are skipped, and their decimal numbers. */
 const tokens =
   /"""(?:\\[\s\S]|[^\\])*?"{3,5}|'''[\s\S]*?'{3,5}|"(?:\\.|[^"\\])*"|'[^']*'|#.*|(?<=[\s=,[]|["\s]:)(-?\d+(?:\.\d+)?)(?=[\s,\]}#]|$)/g;
@@ -16,5 +18,15 @@ export function inexactKeys(path: string, value: unknown, quoted: unknown): stri
   if (typeof value !== "object" || value === null) return [];
   return Object.entries(value).flatMap(([key, item]) =>
     inexactKeys(`${path}.${key}`, item, Object(quoted)[key]),
+  );
+}
+
+/** Marks numbers such as 2.0 as floats, which a .j2 file prints with their fraction. */
+export function withWholeFloats(value: unknown, quoted: unknown): unknown {
+  if (typeof value === "number") return quoted === `${value}.0` ? Object(value) : value;
+  if (Array.isArray(value)) return value.map((item, index) => withWholeFloats(item, Object(quoted)[index]));
+  if (!isTable(value)) return value;
+  return Object.fromEntries(
+    Object.entries(value).map(([key, item]) => [key, withWholeFloats(item, Object(quoted)[key])]),
   );
 }

@@ -3,8 +3,9 @@
 
 import { parseBoolean } from "../core/unit/values.ts";
 import { FlotillaError } from "../util/error.ts";
+import { isJinjaFile } from "./file-name.ts";
+import { parseSyntax } from "./language/parser.ts";
 import { withTimeLimit } from "./sandbox.ts";
-import { parseSyntax } from "./syntax.ts";
 import { isDecimal, readUntyped, type Settings, type Template } from "./template.ts";
 import { findVariables, isVariable, type Origin, type Use, type UseKind, type Variable } from "./uses.ts";
 
@@ -19,19 +20,23 @@ export const namesUsedAs = (template: Template, kind: UseKind): string[] =>
 const usesAs = ({ uses }: Variable, ...kinds: readonly UseKind[]): Use[] =>
   uses.filter(({ kind }) => kinds.includes(kind));
 
-interface Context {
+interface Options {
+  /** The settings that come from values files. Their text was quoted. */
+  readonly typed: readonly string[];
+  readonly warn: (message: string) => void;
+  /** Release 0.8.0 converted more values. */
+  readonly isRelease8?: boolean;
+}
+
+interface Context extends Options {
   readonly name: string;
   readonly source: string;
-  readonly warnings: string[];
   /** The unconverted value of each variable. */
   readonly given: ReadonlyMap<Variable | undefined, unknown>;
 }
 
 /** @throws FlotillaError `template-parameter-unknown`, `template-parameter-invalid` */
-export function inferValues(
-  template: Template,
-  settings: Settings,
-): { values: Settings; warnings: string[] } {
+export function inferValues(template: Template, settings: Settings, options: Options): Settings {
   const { text, source } = template;
   const variables = variablesOf(template);
   const unused = Object.keys(settings).filter((name) => !variables.has(name));
@@ -43,17 +48,17 @@ export function inferValues(
       at: source,
       hint: "the template uses no variable of that name",
     });
-  const warnings = unused.map(
-    (name) => `${name} has no effect: the template reads no parameter of that name`,
-  );
+  for (const name of unused)
+    options.warn(`${name} has no effect: the template reads no parameter of that name`);
   const given = new Map<Variable | undefined, unknown>();
   for (const [name, variable] of variables)
     given.set(variable, settings[name]).set(variable.item, [settings[name]].flat()[0]);
-  const values = Object.entries(settings).map(([name, input]) => [
-    name,
-    convert(readUntyped(name, input, source), variables.get(name), { name, source, warnings, given }),
-  ]);
-  return { values: Object.fromEntries(values), warnings };
+  const values = Object.entries(settings).map(([name, input]) => {
+    const value = readUntyped(name, input, source);
+    const isFinal = value === null || (isJinjaFile(source) && options.typed.includes(name));
+    return [name, isFinal ? value : convert(value, variables.get(name), { ...options, name, source, given })];
+  });
+  return Object.fromEntries(values);
 }
 
 const invalid = ({ name, source }: Context, { line }: Use, problem: string, hint: string): FlotillaError =>
@@ -82,15 +87,51 @@ function convert(value: unknown, variable: Variable | undefined, context: Contex
     if (text)
       throw conflict(context, "a list", list, text, `write ${context.name} | join(" ") where text is meant`);
     // `--set name=` is the only way to give an empty list.
-    return isEmpty ? "" : [convert(value, variable.item, context)];
+    if (isEmpty) return context.isRelease8 || usesAs(variable, "text").length > 0 ? "" : [];
+    if (context.typed.includes(context.name))
+      context.warn(
+        `line ${list.line} treats ${context.name} as a list of one item; put its value in brackets`,
+      );
+    return [convert(value, variable.item, context)];
   }
   if (typeof value !== "string") return value;
+  if (context.typed.includes(context.name)) return asQuoted(value, variable, context);
   const [sequence] = usesAs(variable, "sequence");
   if (sequence && value !== "" && usesAs(variable, "print", "text").length === 0)
-    context.warnings.push(
+    context.warn(
       `line ${sequence.line} treats ${context.name} as text, not as a list of one item; add the filter default([]) for a list, or string for text`,
     );
   return asNumber(value, variable, context) ?? asCondition(value, variable, context) ?? value;
+}
+
+/** Quoted text stays text, unless it is only a flag, or is added to a number. */
+function asQuoted(value: string, variable: Variable, { name, given, warn }: Context): unknown {
+  const report = ({ line }: Use, type: string): void =>
+    warn(
+      `${name} is quoted, and counts as ${type} on line ${line}; remove the quotes, or add the filter bool, int or string`,
+    );
+  const [test] = usesAs(variable, "flag", "test");
+  const truth = value === "" ? undefined : parseBoolean(value);
+  if (test && truth === false) {
+    const isFlag = variable.uses.every(({ kind }) => kind === "flag");
+    report(test, String(!isFlag));
+    if (isFlag) return false;
+  }
+  const uses = isDecimal(value) ? usesAs(variable, "number", "arithmetic") : [];
+  const isNumber = (one: Origin): boolean =>
+    isVariable(one) ? typeof given.get(one) === "number" : one === "number";
+  const sum = uses.find((use) =>
+    use.kind === "arithmetic" ? needsNumber(use) : use.operator === "+" && use.others.some(isNumber),
+  );
+  if (sum && isCanonical(value) && usesAsText(variable).length === 0) {
+    report(sum, "a number");
+    return Number(value);
+  }
+  const relation = uses.find(
+    (use) => needsNumber(use) || (/[<>]/.test(use.operator) && !use.others.some(isNumber)),
+  );
+  if (relation) report(relation, "text");
+  return value;
 }
 
 const isEquality = (operator: string): boolean => /^([=!]=|in$)/.test(operator);
@@ -101,11 +142,19 @@ const usesAsText = (variable: Variable): Use[] =>
   usesAs(variable, "text", "sequence").filter(({ operator }) => !/^[=!]=$/.test(operator));
 
 /** The test that asks whether there is a value to print, as in `{% if nice %}Nice={{ nice }}{% endif %}` or `{{ nice or 5 }}`. */
-function presenceTest(variable: Variable): Use | undefined {
+function presenceTest(variable: Variable, { isRelease8 }: Context): Use | undefined {
   const [test] = usesAs(variable, "flag", "test");
   const outputs = usesAs(variable, "print", "arithmetic");
-  if (test && outputs.some(({ guards }) => guards.includes(variable))) return test;
-  return test && outputs.length === 0 ? undefined : usesAs(variable, "selected", "alternative")[0];
+  if (
+    test &&
+    outputs.some(({ kind, guards }) => guards.includes(variable) || (kind === "print" && !isRelease8))
+  )
+    return test;
+  return test && outputs.length === 0
+    ? undefined
+    : usesAs(variable, "selected", "alternative").find(
+        ({ operator }) => !isRelease8 || operator !== "default",
+      );
 }
 
 /** Whether the operation gives another result for the text of a number. */
@@ -131,12 +180,16 @@ function asNumber(value: string, variable: Variable, context: Context): number |
       throw invalid(context, certain, `=${JSON.stringify(value)} is not a number`, "specify a number");
     const isExpected = usesAs(variable, "flag", "test", "text").length > 0;
     if (!isExpected && (use.kind === "arithmetic" || use.others.includes("number")))
-      context.warnings.push(`${context.name} is not a number, so line ${use.line} treats it as text`);
+      context.warn(`${context.name} is not a number, so line ${use.line} treats it as text`);
     return undefined;
   }
   // As a number, 0 would count as absent.
-  const presence = Number(value) === 0 ? presenceTest(variable) : undefined;
-  if (presence && ![...arithmetic, ...related].some(needsNumber)) return value;
+  const presence = Number(value) === 0 ? presenceTest(variable, context) : undefined;
+  // A .j2 file does not compute with text.
+  if (presence && !isJinjaFile(context.source) && ![...arithmetic, ...related].some(needsNumber)) {
+    warnOfTruth(value, presence, context);
+    return value;
+  }
   // As numbers, 0755 and 1.10 would be printed differently, and would equal 755 and 1.1.
   const spelt = variable.uses.find(({ kind, operator }) => kind === "print" || isEquality(operator));
   const other = text ?? (isCanonical(value) ? undefined : spelt);
@@ -146,19 +199,28 @@ function asNumber(value: string, variable: Variable, context: Context): number |
       others.filter(isVariable).some((one) => !isCanonical(String(context.given.get(one) ?? 0))),
   );
   if (presence && !other && !isBesideSpelling)
-    context.warnings.push(
+    context.warn(
       `${context.name}=${value} counts as false on line ${presence.line}, because it is a number; write ${context.name} !== "" to test for a value`,
     );
   if (!other) return isBesideSpelling ? undefined : Number(value);
   // All other operators convert text themselves.
   const sum = related.find(({ operator, others }) => operator === "+" && others.length > 0);
-  if (sum)
+  if (sum?.others.every(isVariable))
+    context.warn(
+      `line ${sum.line} joins ${context.name} as text; write (${context.name} | float) to add, or ~ to join`,
+    );
+  else if (sum)
     throw conflict(context, "a number", sum, other, `write (${context.name} | float) to add, or ~ to join`);
   return undefined;
 }
 
+const warnOfTruth = (value: string, { line }: Use, { name, warn }: Context): void =>
+  warn(
+    `${name}=${value} counts as true on line ${line}, because the template also prints it; only an empty value is false (write ${name} != "" if that is intended, or else ${name} | bool)`,
+  );
+
 function asCondition(value: string, variable: Variable, context: Context): boolean | number | undefined {
-  const { name, warnings } = context;
+  const { name, warn } = context;
   const [test] = usesAs(variable, "flag", "test");
   if (!test || value === "") return undefined;
   const truth = parseBoolean(value);
@@ -167,7 +229,7 @@ function asCondition(value: string, variable: Variable, context: Context): boole
     if (truth !== undefined) return truth;
     if (variable.uses.every(({ kind }) => kind === "flag"))
       throw invalid(context, test, `=${JSON.stringify(value)} is not of type boolean`, "specify yes or no");
-    warnings.push(`${name} is neither yes nor no, and counts as true on line ${test.line}`);
+    warn(`${name} is neither yes nor no, and counts as true on line ${test.line}`);
   }
   const isOnlyPrinted = texts.every(({ kind }) => kind === "print");
   const isCompared = test.others.includes("boolean");
@@ -177,13 +239,16 @@ function asCondition(value: string, variable: Variable, context: Context): boole
     ({ guards, others }) => isCompared || (!guards.includes(variable) && !others.length),
   );
   if (!other || usesAs(variable, "selected").length > 0) {
-    if (isOnlyPrinted)
-      warnings.push(
-        `${name}=${value} counts as true on line ${test.line}, because the template also prints it; only an empty value is false (write {% if ${name} != "" %} if that is intended)`,
-      );
+    if (isOnlyPrinted) warnOfTruth(value, test, context);
     return undefined;
   }
-  // These spellings are printed unchanged.
-  if (isOnlyPrinted && /^(true|false|0|1)$/.test(value)) return JSON.parse(value);
-  throw conflict(context, "a condition", test, other, `print it with {{ "yes" if ${name} else "no" }}`);
+  // These spellings are printed unchanged. In a mere test, 0 may well be a value, such as the number of a database.
+  const spellings = isCompared || context.isRelease8 ? /^(true|false|0|1)$/ : /^false$/;
+  if (isOnlyPrinted && spellings.test(value)) return JSON.parse(value);
+  if (isCompared)
+    warn(
+      `${name} is text on line ${test.line}, because line ${other.line} uses it as text; write ${name} | bool`,
+    );
+  else warnOfTruth(value, test, context);
+  return undefined;
 }

@@ -1,120 +1,131 @@
-import nunjucks from "nunjucks";
+import { renderAsReleased } from "../compat/nunjucks-expressions.ts";
 import type { ReleasedFiles } from "../compat/released-templates.ts";
+import { parseUnitFile } from "../core/unit/file.ts";
+import { escapePath } from "../core/unit/name.ts";
 import { parseUnit } from "../core/unit/unit.ts";
+import { normalizePath } from "../core/unit/values.ts";
 import { hasPrimaryHook } from "../features/replica-sets/options.ts";
 import { FlotillaError } from "../util/error.ts";
-import { dataProgramOf, filters } from "./filter.ts";
-import { renderKeepingLines } from "./line-breaks.ts";
+import { isJinjaFile } from "./file-name.ts";
+import { compile } from "./language/compiler.ts";
+import { NunjucksRuntime } from "./language/nunjucks-runtime.ts";
+import { parseSyntax } from "./language/parser.ts";
+import { Runtime } from "./language/runtime.ts";
+import { renderJoiningLines, renderKeepingLines } from "./line-breaks.ts";
 import { inferValues, namesUsedAs } from "./plain.ts";
-import { bounded, compileRestricted, standardFunctions, withTimeLimit } from "./sandbox.ts";
-import { parseSyntax, whitespaceOptions } from "./syntax.ts";
-import { resolveParameters, type Settings, type Template, textsIn, withEarlierCommands } from "./template.ts";
+import { bounded, withTimeLimit } from "./sandbox.ts";
+import {
+  resolveParameters,
+  type Settings,
+  type Template,
+  textsIn,
+  withEarlierCommands,
+  withoutNulls,
+} from "./template.ts";
 
 export interface RenderedUnit {
   readonly name: string;
   readonly text: string;
 }
 
+type Warn = (message: string) => void;
+
+interface Options {
+  /** The settings that come from values files, and so have types of their own. */
+  readonly typed?: readonly string[];
+  readonly warn?: Warn;
+}
+
 /**
  * Renders a template with these settings into a valid unit. With `release` it embeds the scripts of that release, and
- * joins lines and drops backslashes as releases up to 0.7.0 did, so that their units are recognized.
+ * computes, joins lines and drops backslashes as releases up to 0.7.0 did, so that their units are recognized.
  * @throws FlotillaError of the parameters, or of the rendered unit; `template-variable-undefined` or `template-render`, with
- *   the template's file and line if nunjucks tells them
+ *   the template's file and line
  */
 export function renderTemplate(
   template: Template,
   settings: Settings,
   release?: ReleasedFiles,
-  warn: (message: string) => void = () => {},
+  { typed = [], warn = () => {} }: Options = {},
 ): RenderedUnit {
   const { parameters, source } = template;
   const values = template.isPlain
-    ? inferValues(template, settings).values
+    ? inferValues(template, settings, { typed, warn })
     : resolveParameters(parameters, release ? withEarlierCommands(parameters, settings) : settings, source);
-  const syntax = parseSyntax(template.text, source);
-  const render = (text: string): string => renderText(text, values, template, release);
-  const name = render(template.unit);
-  const text = release ? render(template.text) : renderKeepingLines(template.text, syntax, render, warn);
+  const render = (text: string): string =>
+    release ? renderAsReleased(text, values, source, release) : renderText(text, values, template, warn);
+  const renderLines = isJinjaFile(source) ? renderJoiningLines : renderKeepingLines;
+  const declared = render(template.unit);
+  const text = release
+    ? render(template.text)
+    : renderLines(template.text, parseSyntax(template.text, source), render, warn);
+  const name = template.unit === template.name ? nameAfterPath(declared, text, source) : declared;
   parseUnit(name, text, `${name} (from ${source})`);
   return { name, text };
 }
 
-function renderText(text: string, values: Settings, template: Template, release?: ReleasedFiles): string {
+/** The text that release 0.8.0 rendered. Throws the errors of `renderTemplate`. */
+export function renderAsRelease8(template: Template, settings: Settings, release: ReleasedFiles): string {
+  const { parameters, source } = template;
+  const warn = (): void => {};
+  const values = template.isPlain
+    ? inferValues(template, settings, { typed: [], warn, isRelease8: true })
+    : resolveParameters(parameters, settings, source);
+  const render = (text: string): string => renderAsReleased(text, values, source, release);
+  const text = renderKeepingLines(template.text, parseSyntax(template.text, source), render, warn);
+  parseUnitFile(text, source);
+  return text;
+}
+
+/** systemd requires a mount or automount unit to be named after its Where=. */
+function nameAfterPath(name: string, text: string, source: string): string {
+  const type = /\.((?:auto)?mount)$/.exec(name)?.[1];
+  if (type === undefined) return name;
+  const where =
+    parseUnitFile(text, `${name} (from ${source})`)
+      .entries.filter((entry) => entry.kind === "assignment")
+      .findLast(({ section, key }) => section.toLowerCase() === type && key === "Where")?.value ?? "";
+  const hasSpecifier = where.replaceAll("%%", "").includes("%");
+  const path = hasSpecifier ? undefined : normalizePath(where.replaceAll("%%", "%"));
+  return path === undefined ? name : `${escapePath(path)}.${type}`;
+}
+
+/** Renders any text in the language of the template, with values that are used as they are. */
+export function renderText(text: string, values: Settings, template: Template, warn: Warn): string {
   const { source } = template;
-  // Without loaders it cannot include files of the current directory.
-  const environment = new nunjucks.Environment([], {
-    autoescape: false,
-    throwOnUndefined: true,
-    ...whitespaceOptions,
-  });
-  for (const [name, filter] of Object.entries(filters)) environment.addFilter(name, filter);
-  // `--set name=` gives an empty list as "", because [] would be true in a condition.
-  const join = environment.getFilter("join");
-  environment.addFilter("join", (list: unknown, ...args: unknown[]) =>
-    join(list === "" ? [] : list, ...args),
-  );
-  if (release) environment.addFilter("dataProgram", dataProgramOf(release));
-  // nunjucks looks among its globals for every name that is neither a parameter nor a variable of the template, and
-  // throwOnUndefined alone would accept `{% if typo %}`.
-  let undefinedName: string | undefined;
-  const optional = template.isPlain ? namesUsedAs(template, "optional") : [];
-  const functions = standardFunctions(environment);
-  const noGlobals: ProxyHandler<object> = {
-    has: () => true,
-    get: (_, name) => {
-      if (optional.includes(String(name))) return undefined;
-      if (functions.has(String(name)) && new RegExp(`\\b${String(name)}\\s*\\(`).test(text))
-        return functions.get(String(name));
-      undefinedName = String(name);
-      throw new Error("undefined");
-    },
+  const { root, warnings } = parseSyntax(text, source);
+  for (const warning of warnings) warn(warning);
+  const optional = template.isPlain && !isJinjaFile(source) ? namesUsedAs(template, "optional") : [];
+  const host = {
+    isOptional: (name: string) => optional.includes(name),
+    undefinedError: (name: string) => undefinedError(name, template),
+    onOutput: (output: string) => refuseContinuation(output, values),
+    warn,
   };
-  Object.defineProperty(environment, "globals", { value: new Proxy({}, noGlobals) });
+  let runtime: Runtime | undefined;
   try {
-    const onOutput = (output: unknown): void => {
-      if (String(output).includes("[object Object]"))
-        throw new Error(
-          "a table cannot be printed; print one of its keys, or use {% for key, value in TABLE %}",
-        );
-      refuseContinuation(output, values);
-    };
-    // Methods such as push change a list in place.
-    const render = () =>
-      compileRestricted(text, environment, source, onOutput).render(structuredClone(values));
-    return bounded(withTimeLimit(render));
+    return withTimeLimit(() => {
+      // The values are copied, because methods such as append change them.
+      runtime = isJinjaFile(source)
+        ? new Runtime({ ...host, values: structuredClone(values) })
+        : new NunjucksRuntime({ ...host, values: withoutNulls(values) });
+      return bounded(compile(root)(runtime)({ names: new Map() }));
+    });
   } catch (error) {
-    throw undefinedName === undefined ? renderError(error, source) : undefinedError(undefinedName, template);
+    const { code, message, hint } = error as FlotillaError;
+    throw new FlotillaError(code === "template-variable-undefined" ? code : "template-render", message, {
+      at: `${source}:${runtime?.line ?? 1}`,
+      hint,
+    });
   }
 }
 
-function undefinedError(name: string, { text, source, isPlain }: Template): FlotillaError {
-  const token = parseSyntax(text, source).tokens.find(
-    ({ type, value }) => type === "symbol" && value === name,
-  );
-  const line = token ? text.slice(0, token.start).split("\n").length : 0;
+function undefinedError(name: string, { isPlain }: Template): FlotillaError {
   const message = isPlain ? `${name} has no value` : `${name} is not a parameter of the template`;
   return new FlotillaError("template-variable-undefined", message, {
-    at: line > 0 ? `${source}:${line}` : source,
     hint: isPlain
       ? `add --set ${name}=VALUE, or set it under [[render]] in flotilla.toml; for a default, write {{ ${name} | default(VALUE) }}`
       : `declare it in the front matter as [parameters.${name}]`,
-  });
-}
-
-const hints: Readonly<Record<string, string>> = {
-  "template not found": "a template cannot include, import or extend a file; use a macro",
-  "null or undefined": "check that the key or item exists; tables come from a file for --values",
-};
-
-/** nunjucks writes `(path) [Line 1, Column 2]\n  message`. Lines of errors while rendering count from 0. */
-function renderError(error: unknown, source: string): FlotillaError {
-  const [first = "", ...rest] = (error instanceof Error ? error.message : String(error)).split("\n");
-  const message = rest.join(" ").trim() || first;
-  const isThrown = /^\w*Error: /.test(message);
-  const line = /\[Line (\d+)/.exec(first)?.[1];
-  return new FlotillaError("template-render", message.replace(/^(Flotilla)?Error: /, ""), {
-    at: line === undefined ? source : `${source}:${Number(line) + (isThrown ? 1 : 0)}`,
-    hint: Object.entries(hints).find(([part]) => message.includes(part))?.[1],
   });
 }
 

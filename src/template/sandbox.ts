@@ -19,7 +19,7 @@ export function bounded<Value>(value: Value): Value {
   return value;
 }
 
-function expectIterations(count: number): void {
+export function expectIterations(count: number): void {
   if (count > ITERATIONS_MAX) throw exceeded(`${ITERATIONS_MAX} loop iterations`);
 }
 
@@ -35,7 +35,7 @@ export function sizeOf(value: unknown): number {
 }
 
 /** Limits a filter, or a method whose first argument is its target. */
-const boundedCall = (name: string, args: readonly unknown[], call: () => unknown): unknown => {
+export const boundedCall = (name: string, args: readonly unknown[], call: () => unknown): unknown => {
   expectSize(growthOf(name, args.map(bounded)));
   return bounded(call());
 };
@@ -102,7 +102,7 @@ export function withTimeLimit<Result>(work: () => Result): Result {
   throw exceeded(`${CPU_MS_MAX / 1000} s of CPU time`);
 }
 
-type Callable = (...args: unknown[]) => unknown;
+export type Callable = (...args: unknown[]) => unknown;
 /** The functions that compiled templates call. The type declarations of nunjucks omit them. */
 type Runtime = Record<"callWrap" | "contextOrFrameLookup" | "fromIterator" | "suppressValue", Callable>;
 
@@ -114,7 +114,7 @@ const prototypes: readonly object[] = [String, Number, Boolean, Array, RegExp].m
 const compiledTemplates = new Map<string, nunjucks.Template>();
 
 /** Returns an own property, or a standard method of a plain value. `constructor` would lead to arbitrary JavaScript. */
-function lookUp(target: unknown, key: unknown): unknown {
+export function lookUp(target: unknown, key: unknown): unknown {
   if (target === null || target === undefined || typeof target === "function") return undefined;
   const name = String(key);
   const holder = Object(target);
@@ -127,14 +127,13 @@ function lookUp(target: unknown, key: unknown): unknown {
 }
 
 /**
- * Compiles a template for a single rendering, with restricted member lookup and with the size limits. Compiled templates receive
- * their runtime as an argument, which this replaces. `onOutput` is called with the value of each `{{ }}`.
+ * Compiles a template for one rendering by unmodified nunjucks, with restricted member lookup and the size limits. Compiled templates receive
+ * their runtime as an argument, which this replaces.
  */
 export function compileRestricted(
   text: string,
   environment: nunjucks.Environment,
   source: string,
-  onOutput: (value: unknown) => void,
 ): nunjucks.Template {
   const standard = nunjucks.runtime as unknown as Runtime;
   let iterations = 0;
@@ -156,7 +155,6 @@ export function compileRestricted(
       // The text of a macro was counted while the macro ran.
       if (!(value instanceof String)) printed += sizeOf(value);
       expectSize(printed);
-      onOutput(value);
       return standard.suppressValue(value, isEscaped);
     },
   };

@@ -1,16 +1,17 @@
 import { basename, dirname, join } from "node:path";
 import { drbdWarnings } from "../compat/drbd.ts";
-import { readReleases } from "../compat/released-templates.ts";
+import { readRelease, readReleases } from "../compat/released-templates.ts";
 import { sharedKeyWarnings } from "../compat/shared-key.ts";
 import { FlotillaError } from "../util/error.ts";
 import { mostSimilar } from "../util/similar.ts";
 import { readSettings } from "../util/text-file.ts";
 import { parseToml } from "../util/toml.ts";
+import { isJinjaFile } from "./file-name.ts";
 import { findTemplate, isShippedFile, readShipped } from "./find.ts";
-import { inexactKeys, quoteInexactNumbers } from "./numbers.ts";
-import { inferValues, variablesOf } from "./plain.ts";
-import { type RenderedUnit, renderTemplate } from "./render.ts";
-import { isTable, parseTemplate, type Settings, splitWarnings, type Template } from "./template.ts";
+import { inexactKeys, quoteInexactNumbers, withWholeFloats } from "./numbers.ts";
+import { variablesOf } from "./plain.ts";
+import { type RenderedUnit, renderAsRelease8, renderTemplate } from "./render.ts";
+import { isTable, parseTemplate, type Settings, splitWarnings, type Template, textsIn } from "./template.ts";
 import { escapingWarnings, literalWarnings } from "./warnings.ts";
 
 export interface Rendering extends RenderedUnit {
@@ -38,35 +39,36 @@ export async function renderArgument(
   const layers = await Promise.all([valuesFiles].flat().map((file) => readLayer(template, file)));
   const set = Array.isArray(sets) ? parseSets(sets) : (sets as Settings);
   const settings = [...layers.map(({ values }) => values), set].reduce(merge, {});
-  const joinWarnings = new Set<string>();
-  const rendered = renderTemplate(template, settings, undefined, (message) => joinWarnings.add(message));
+  const typed = Object.keys(settings).filter((name) => !Object.hasOwn(set, name));
+  const ofTemplate = new Set<string>();
+  const rendered = renderTemplate(template, settings, undefined, {
+    typed,
+    warn: (message) => ofTemplate.add(message),
+  });
   return {
     ...rendered,
     shipped: isShipped ? template : undefined,
     files: template.files.map((name) => join(dirname(template.source), name)),
     warnings: [
       ...layers.flatMap(({ warnings }) => warnings),
-      ...(template.isPlain ? inferValues(template, settings).warnings : []),
-      ...(isShipped ? [] : joinWarnings),
+      ...(isShipped ? [] : ofTemplate),
       ...(isShipped ? [] : escapingWarnings(template, settings, rendered.text)),
       ...(isShipped && template.name === "instance@.service" ? literalWarnings(rendered.text) : []),
       ...splitWarnings(template.parameters, settings),
       ...sharedKeyWarnings(rendered.text),
       ...drbdWarnings(rendered.text),
     ],
-    earlier: () => renderEarlier(template, isShipped, layers, set),
+    earlier: () => renderEarlier(template, isShipped, layers, set, typed),
   };
 }
 
-/** Tables are merged key by key, and null removes a key. Any other value is replaced. */
+/** Tables are merged key by key. Any other value is replaced. */
 const merge = (base: Settings, overrides: Settings): Settings =>
   Object.fromEntries(
-    Object.entries({ ...base, ...overrides })
-      .filter(([, value]) => value !== null)
-      .map(([name, value]) => {
-        const [before, after] = [base[name], overrides[name]];
-        return [name, isTable(after) ? merge(isTable(before) ? before : {}, after) : value];
-      }),
+    Object.entries({ ...base, ...overrides }).map(([name, value]) => {
+      const [before, after] = [base[name], overrides[name]];
+      return [name, isTable(after) ? merge(isTable(before) ? before : {}, after) : value];
+    }),
   );
 
 /** What one values file contributes. */
@@ -80,7 +82,9 @@ interface Layer {
 /** A file may serve several templates, so keys that this one lacks are left out. A hook is for one template only. */
 async function readLayer(template: Template, file: string): Promise<Layer> {
   const { values: given, quoted } = await readValues(file);
-  const values = await valuesFor(template, file, given);
+  const values = isJinjaFile(template.source)
+    ? (withWholeFloats(given, quoted) as Settings)
+    : await valuesFor(template, file, given);
   const hook = `templates/hooks/${basename(file)}`;
   if (await isShippedFile(hook, (await readShipped(file)) ?? readSettings(file)))
     return { values, hook, warnings: [] };
@@ -98,6 +102,11 @@ async function readLayer(template: Template, file: string): Promise<Layer> {
     warnings.push(
       `the number ${key} in ${file} is not printed as it is written; put it in quotes to keep its digits`,
     );
+  for (const [name, value] of isYaml(file) || isJinjaFile(template.source) ? used : [])
+    if (textsIn(value).some((text) => /\{\{\s*[\w("'[]|\{%/.test(text)))
+      warnings.push(
+        `the tags in ${name} from ${file} are not expanded, unlike in Ansible; specify the final value`,
+      );
   return { values: Object.fromEntries(used), warnings };
 }
 
@@ -107,14 +116,19 @@ async function renderEarlier(
   isShipped: boolean,
   layers: readonly Layer[],
   set: Settings,
+  typed: readonly string[],
 ): Promise<string[]> {
+  if (isJinjaFile(template.source)) return [];
+  const release8 = await readRelease("91beda8");
   return (await readReleases()).flatMap((release) => {
     const text = isShipped ? release[`templates/${template.name}.njk`] : template.text;
     if (text === undefined || layers.some(({ hook }) => hook && release[hook] === undefined)) return [];
     const earlier = parseTemplate(template.source, text);
     const values = layers.map(({ hook, values }) => (hook ? parseToml(release[hook] ?? "") : values));
     try {
-      return renderTemplate(earlier, [...values, set].reduce(merge, {}), release).text;
+      const settings = [...values, set].reduce(merge, {});
+      if (release === release8) return renderAsRelease8(earlier, settings, release);
+      return renderTemplate(earlier, settings, release, { typed }).text;
     } catch (error) {
       // A release that refuses these parameters cannot have rendered the unit.
       if (error instanceof FlotillaError) return [];
@@ -146,13 +160,21 @@ async function valuesFor({ parameters }: Template, file: string, values: Setting
   return hooks.map((text) => parseToml(text)).find(fits) ?? values;
 }
 
+const isYaml = (file: string): boolean => /\.ya?ml$/i.test(file);
+
+async function parserFor(file: string): Promise<(text: string, quotesInexact: boolean) => unknown> {
+  if (isYaml(file)) return (await import("./yaml-values.ts")).parseYaml;
+  const parse = /\.json$/i.test(file) ? JSON.parse : parseToml;
+  return (text, quotesInexact) => parse(quotesInexact ? quoteInexactNumbers(text) : text);
+}
+
 /** From a file, or from one that ships: `hooks/redis-aof.toml`. `quoted` has strings in place of inexact numbers. */
 async function readValues(file: string): Promise<{ values: Settings; quoted: Settings }> {
   try {
     const text = (await readShipped(file)) ?? readSettings(file);
-    const parse = /\.json$/i.test(file) ? JSON.parse : parseToml;
-    const content: unknown = parse(text);
-    if (isTable(content)) return { values: { ...content }, quoted: parse(quoteInexactNumbers(text)) };
+    const parse = await parserFor(file);
+    const content = parse(text, false);
+    if (isTable(content)) return { values: { ...content }, quoted: parse(text, true) as Settings };
   } catch (cause) {
     if (cause instanceof FlotillaError) throw cause;
     throw new FlotillaError("template-values-unreadable", `cannot read values from ${file}`, { cause });
@@ -161,7 +183,7 @@ async function readValues(file: string): Promise<{ values: Settings; quoted: Set
     "template-values-unreadable",
     `${file} does not contain a table of names and values`,
     {
-      hint: 'write NAME = VALUE in TOML, or {"NAME": VALUE} in a .json file',
+      hint: 'write NAME = VALUE in TOML, NAME: VALUE in a .yaml file, or {"NAME": VALUE} in a .json file',
     },
   );
 }

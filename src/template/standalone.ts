@@ -1,6 +1,7 @@
 // Units for plain systemd. Templates have no [Install], because a unit in a cluster must never start by itself.
 
 import { resolve } from "node:path";
+import { parseUnitFile } from "../core/unit/file.ts";
 import { contextOf, isSet, lastOf } from "../core/unit/parse-context.ts";
 import { parseUnit } from "../core/unit/unit.ts";
 import { parseBoolean } from "../core/unit/values.ts";
@@ -32,19 +33,59 @@ const mayPrecedeNetwork = (text: string): boolean =>
       : key === "DefaultDependencies" && parseBoolean(value) === false,
   );
 
+const NETWORK = ["Wants=network-online.target\n", "After=network-online.target\n"];
+
+/** What a unit needs to start at boot. */
+function bootSettingsOf(unit: RenderedUnit, directory: string): { needsNetwork: boolean; install: string } {
+  const { target } = bootOf(unit);
+  const isOfUser = directory !== "" && resolve(directory).endsWith("/systemd/user");
+  return {
+    needsNetwork: unit.name.endsWith(".service") && !isOfUser && !mayPrecedeNetwork(unit.text),
+    install: target
+      ? `\n[Install]\nWantedBy=${isOfUser ? target.replace("multi-user", "default") : target}\n`
+      : "",
+  };
+}
+
+/** Adds the lines that the [Unit] section lacks, and creates it if necessary. */
+function withUnitLines(text: string, lines: readonly string[]): string {
+  const { entries } = parseUnitFile(text, "unit");
+  const texts = entries.map((entry) => entry.text);
+  const added = lines.filter((line) => !texts.includes(line)).join("");
+  const last = entries.findLastIndex((entry) =>
+    entry.kind === "assignment"
+      ? entry.section === "Unit" && !entry.raw.endsWith("\\")
+      : entry.text.trim() === "[Unit]",
+  );
+  if (last >= 0) texts.splice(last + 1, 0, added);
+  else
+    texts.splice(
+      entries.findIndex(({ kind }) => kind === "section"),
+      0,
+      `[Unit]\n${added}\n`,
+    );
+  return texts.join("");
+}
+
 /** Adds what a unit needs to start at boot, unless it has an [Install] section. */
 export function withBootSettings(unit: RenderedUnit, directory = ""): string {
   if (hasInstall(unit.text)) return unit.text;
-  const { target } = bootOf(unit);
-  const isOfUser = directory !== "" && resolve(directory).endsWith("/systemd/user");
-  const sections = [unit.text.replace(/\n?$/, "\n")];
-  if (unit.name.endsWith(".service") && !isOfUser && !mayPrecedeNetwork(unit.text))
-    sections.push("[Unit]\nWants=network-online.target\nAfter=network-online.target\n");
+  const { needsNetwork, install } = bootSettingsOf(unit, directory);
   // A local mount whose source is on a network file system would cause an ordering cycle at boot.
-  if (/^Options=bind$/m.test(unit.text)) sections.push("[Mount]\nOptions=bind,_netdev\n");
-  if (target)
-    sections.push(`[Install]\nWantedBy=${isOfUser ? target.replace("multi-user", "default") : target}\n`);
-  return sections.join("\n");
+  const text = unit.text.replace(/\n?$/, "\n").replace(/^Options=bind$/m, "$&,_netdev");
+  return (needsNetwork ? withUnitLines(text, NETWORK) : text) + install;
+}
+
+/** The same settings in sections of their own, as release 0.8.0 wrote them. */
+export function withAppendedBootSettings(unit: RenderedUnit, directory = ""): string {
+  if (hasInstall(unit.text)) return unit.text;
+  const { needsNetwork, install } = bootSettingsOf(unit, directory);
+  return [
+    unit.text.replace(/\n?$/, "\n"),
+    needsNetwork ? `\n[Unit]\n${NETWORK.join("")}` : "",
+    /^Options=bind$/m.test(unit.text) ? "\n[Mount]\nOptions=bind,_netdev\n" : "",
+    install,
+  ].join("");
 }
 
 /** What will not work without a cluster. `shipped` is the unit's template, if it comes with Flotilla. */

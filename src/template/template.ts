@@ -7,9 +7,10 @@ import { isUnitName } from "../core/unit/name.ts";
 import { normalizePath, parseBoolean, splitWords } from "../core/unit/values.ts";
 import { FlotillaError } from "../util/error.ts";
 import { parseToml } from "../util/toml.ts";
+import { withoutTemplateSuffix } from "./file-name.ts";
 
 type Scalar = string | number | boolean;
-/** Given settings: text from a command line, or any value of a TOML or JSON file. */
+/** Given settings: text from a command line, or any value of a values file. */
 export type Settings = Readonly<Record<string, unknown>>;
 
 /** A name that File= and Secret= accept. Empty means no file. */
@@ -81,7 +82,7 @@ export function resolveParameters(parameters: Parameters, given: Settings, at: s
       hint: names.length === 0 ? "the template has no parameters" : `valid parameters: ${names.join(", ")}`,
     });
   const inputs = names.map(
-    (name) => [name, Object.hasOwn(given, name) ? given[name] : parameters[name]?.default] as const,
+    (name) => [name, (Object.hasOwn(given, name) ? given[name] : null) ?? parameters[name]?.default] as const,
   );
   const missing = inputs.filter(([, input]) => input === undefined).map(([name]) => name);
   if (missing.length > 0)
@@ -131,7 +132,28 @@ export const withEarlierCommands = (parameters: Parameters, given: Settings): Se
   );
 
 export const isTable = (input: unknown): input is Settings =>
-  typeof input === "object" && input !== null && !Array.isArray(input) && !(input instanceof Date);
+  typeof input === "object" &&
+  input !== null &&
+  [Object, undefined].includes(Object.getPrototypeOf(input)?.constructor);
+
+const nullKeys = new WeakMap<object, readonly string[]>();
+
+/** A deep copy without the keys whose value is null. */
+export function withoutNulls(table: Settings): Settings {
+  const entries = Object.entries(table).filter(([, value]) => value !== null);
+  const copy = Object.fromEntries(
+    entries.map(([key, value]) => [key, isTable(value) ? withoutNulls(value) : structuredClone(value)]),
+  );
+  nullKeys.set(
+    copy,
+    Object.keys(table).filter((key) => table[key] === null),
+  );
+  return copy;
+}
+
+/** Whether `withoutNulls` has left the key out of this table. */
+export const wasNull = (table: unknown, key: string): boolean =>
+  nullKeys.get(table as object)?.includes(key) ?? false;
 
 /** All strings in a value, including the keys of tables. */
 export function textsIn(input: unknown): string[] {
@@ -256,7 +278,7 @@ const schema = z.strictObject({
 /** Reads a template's front matter. @throws FlotillaError `template-front-matter`, with file and line where known */
 export function parseTemplate(source: string, text: string): Template {
   const found = frontMatter.exec(text);
-  const name = basename(source).replace(/\.njk$/, "");
+  const name = withoutTemplateSuffix(basename(source));
   // Misplaced front matter would otherwise be skipped as a comment.
   if (found === null && !/^[ \t]*\{#---[ \t]*\r?$/m.test(text))
     return {

@@ -1,6 +1,6 @@
 // Finds out what a template does with each variable, following it through `set`, loops, macros and defaults.
 
-import type { Node } from "./syntax.ts";
+import type { Node } from "./language/parser.ts";
 
 export type UseKind =
   /** Its truth counts. A `flag` is the whole condition of an `if`. */
@@ -43,15 +43,16 @@ interface Scope {
 }
 
 const words = (text: string): ReadonlySet<string> => new Set(text.split(" "));
-const arithmetic = words("Sub Mul Div FloorDiv Mod Pow Neg Pos");
 /** Filters and methods. Those that suit both text and lists, such as `length`, prove nothing. */
 const onLists = words(
-  "join sort sum batch groupby select reject selectattr rejectattr push pop shift unshift",
+  "join sort sum batch groupby select reject selectattr rejectattr push pop shift unshift append extend map unique min max flatten union intersect difference",
 );
-const onSequences = words("length first last reverse slice concat includes indexOf at random list");
+const onSequences = words("length count first last reverse slice concat includes indexOf at random list");
 const onNumbers = words("abs round toFixed toPrecision");
-const onAnything = words("quote quoteExec percent environment string toString dump int float");
-const givingNumbers = words("length int float sum indexOf");
+const onAnything = words(
+  "quote quoteExec percent environment string toString dump int float bool tojson to_json",
+);
+const givingNumbers = words("length count int float sum indexOf");
 
 export const isVariable = (origin: Origin): origin is Variable => typeof origin !== "string";
 
@@ -72,6 +73,12 @@ const pairsOf = ({ children }: Node): [string, Node][] =>
   children
     .flatMap((child) => (child.typename === "KeywordArgs" ? child.children : []))
     .map(({ key, value }) => [String(key.value), value as Node]);
+
+/** The variables that the left side of an assignment sets. */
+function namesIn({ typename, children, value }: Node): string[] {
+  if (typename === "Tuple") return children.flatMap(namesIn);
+  return typename === "Symbol" ? [String(value)] : [];
+}
 
 const positionalOf = ({ children }: Node): Node[] => children.filter((one) => one.typename !== "KeywordArgs");
 
@@ -97,8 +104,10 @@ class Finder {
       for (const child of childrenOf(node)) this.use(child, kind, scope);
       return [result];
     };
-    if (arithmetic.has(node.typename)) return useAll("arithmetic", "number");
     switch (node.typename) {
+      case "Sign":
+        return useAll("arithmetic", "number");
+      case "Float":
       case "Literal": {
         const type = typeof node.value;
         return type === "string" || type === "number" || type === "boolean" ? [type] : [];
@@ -106,13 +115,14 @@ class Finder {
       case "Symbol":
         return this.lookUp(String(node.value), scope);
       case "Output":
-      case "Concat":
         return useAll("print", "string");
+      case "Tuple":
       case "Array": {
         const items = node.children.flatMap((child) => this.use(child, "print", scope));
         return items.includes("string") ? ["list", "strings"] : ["list"];
       }
       case "Pair":
+        if (node.key.typename !== "Symbol") this.use(node.key, "print", scope);
         return this.use(node.value as Node, "print", scope);
       case "Not":
         return useAll("test", "boolean");
@@ -126,36 +136,24 @@ class Finder {
       case "If":
       case "InlineIf":
         return this.choose(node, scope);
-      case "Switch": {
-        const guards = [...scope.guards, ...this.visit(node.expr, scope).filter(isVariable)];
-        for (const { cond } of node.cases) this.relate(node.expr, cond, "===", scope);
-        return this.branch([...node.cases.map(({ body }) => body), node.default], { ...scope, guards });
-      }
-      case "Add": {
+      case "Binary": {
+        const isFormat =
+          node.operator === "%" && node.left.typename === "Literal" && typeof node.left.value === "string";
+        if (node.operator === "~" || isFormat) return useAll("print", "string");
+        if (node.operator !== "+") return useAll("arithmetic", "number");
         const origins = this.relate(node.left, node.right, "+", scope);
         if (origins.includes("string")) return ["string"];
         return origins.includes("number") ? ["number"] : origins;
       }
       case "Compare":
-        for (const { expr, type } of node.ops) this.relate(node.expr, expr, type, scope);
+        if (node.operator === "in") return this.search(node, scope);
+        this.relate(node.left, node.right, node.operator, scope);
         return ["boolean"];
-      case "In":
-        return this.search(node, scope);
+      case "Slice":
+        for (const bound of node.children) this.use(bound, "arithmetic", scope);
+        return this.use(node.target, "sequence", scope);
       case "Is":
         return this.test(node, scope);
-      case "Set": {
-        const origins = this.bind(scope, () => this.visit((node.value as Node | null) ?? node.body, scope));
-        for (const { value } of node.targets) scope.names.set(String(value), origins);
-        return [];
-      }
-      case "For":
-      case "AsyncEach":
-      case "AsyncAll":
-        return this.loop(node, scope);
-      case "Macro":
-      case "Caller":
-        this.macros.set(node.name.value, node);
-        return this.expand(node, undefined, scope);
       case "LookupVal": {
         const targets = this.visit(node.target, scope);
         const key = this.use(node.val, "print", scope);
@@ -175,6 +173,35 @@ class Finder {
         for (const one of args.children)
           this.use(one, name.value === "range" ? "arithmetic" : "print", scope);
         return [];
+      }
+      default:
+        return this.execute(node, scope);
+    }
+  }
+
+  /** Visits a statement. */
+  private execute(node: Node, scope: Scope): readonly Origin[] {
+    switch (node.typename) {
+      case "Set": {
+        const origins = this.bind(scope, () => this.visit(node.value as Node, scope));
+        for (const name of namesIn(node.target)) scope.names.set(name, origins);
+        return [];
+      }
+      case "With": {
+        const inner = { ...scope, names: new Map(scope.names) };
+        for (const { value } of node.children) this.visit(value as Node, scope);
+        return childrenOf(node).flatMap((child) => this.visit(child, inner));
+      }
+      case "For":
+        return this.loop(node, scope);
+      case "Macro":
+      case "Caller":
+        this.macros.set(node.name.value, node);
+        return this.expand(node, undefined, scope);
+      case "Switch": {
+        const guards = [...scope.guards, ...this.visit(node.expr, scope).filter(isVariable)];
+        for (const { cond } of node.cases) this.relate(node.expr, cond, "===", scope);
+        return this.branch([...node.cases.map(({ body }) => body), node.default], { ...scope, guards });
       }
       default:
         for (const child of childrenOf(node)) this.visit(child, scope);
@@ -213,13 +240,15 @@ class Finder {
   }
 
   private loop(node: Node, scope: Scope): readonly Origin[] {
-    const isPairs = node.name.typename === "Array";
+    const isPairs = node.target.typename === "Tuple";
     const lists = this.use(node.arr, isPairs ? "table" : "list", scope);
     const items = node.arr.name?.value === "range" ? (["number"] as const) : itemsOf(lists);
     const names = new Map(scope.names).set("loop", ["number"]);
-    for (const { value } of isPairs ? node.name.children : [node.name])
-      names.set(String(value), isPairs ? [] : items);
-    this.visit(node.body, { ...scope, names });
+    for (const name of namesIn(node.target)) names.set(name, isPairs ? [] : items);
+    this.visit(
+      node.body,
+      node.cond ? this.guardedBy(node.cond, "test", { ...scope, names }) : { ...scope, names },
+    );
     return this.visit(node.else_, scope);
   }
 
@@ -254,6 +283,7 @@ class Finder {
     const [first, second] = [this.visit(left, scope), this.visit(right, scope)];
     const kindBeside = (others: readonly Origin[]): UseKind => {
       if (others.includes("string")) return operator === "+" ? "print" : "text";
+      if (others.includes("list") && operator === "+") return "list";
       return others.includes("boolean") ? "test" : "number";
     };
     return [
@@ -264,7 +294,7 @@ class Finder {
 
   /** `left in right` */
   private search(node: Node, scope: Scope): readonly Origin[] {
-    if (/^(Array|Group)$/.test(node.right.typename) && node.right.children.length > 0)
+    if (/^(Array|Tuple|Group)$/.test(node.right.typename) && node.right.children.length > 0)
       for (const item of node.right.children) this.relate(node.left, item, "===", scope);
     else {
       this.use(node.left, "print", scope);
@@ -278,43 +308,59 @@ class Finder {
   }
 
   /** `left is NAME(argument)` */
-  private test({ left, right }: Node, scope: Scope): readonly Origin[] {
-    const name = String((right.name ?? right).value);
-    const argument = right.args?.children[0];
-    if (argument) this.relate(left, argument, name, scope);
-    else if (/^(un)?defined$/.test(name)) this.use(left, "optional", scope);
-    else if (/^(truthy|falsy)$/.test(name)) this.use(left, "test", scope);
+  private test(node: Node, scope: Scope): readonly Origin[] {
+    const { target: left, args } = node;
+    const name = String(node.name.value);
+    const [argument] = args.children;
+    if (/^(version|version_compare|match|search|regex|contains)$/.test(name))
+      for (const one of [left, ...args.children]) this.use(one, "text", scope);
+    else if (argument && name === "in") this.search({ ...node, left, right: argument }, scope);
+    else if (argument) this.relate(left, argument, name, scope);
+    else if (/^(un)?defined$/.test(name)) this.useOptionally(left, scope);
+    else if (/^(truthy|falsy|true|false)$/.test(name)) this.use(left, "test", scope);
     else if (/^(odd|even)$/.test(name)) this.use(left, "arithmetic", scope);
     else this.use(left, "typeTest", scope);
     return ["boolean"];
+  }
+
+  /** If a key may be absent, so may its table. */
+  private useOptionally(node: Node, scope: Scope): readonly Origin[] {
+    let table = node;
+    while (table.typename === "LookupVal") table = table.target;
+    if (table !== node) this.use(table, "optional", scope);
+    return this.use(node, "optional", scope);
   }
 
   /** A filter or a method. */
   private operate(name: string, [input, ...args]: readonly Node[], scope: Scope): readonly Origin[] {
     if (!input) return [];
     if (name === "default" || name === "d") {
-      let table = input;
-      while (table.typename === "LookupVal") table = table.target;
-      if (table !== input) this.use(table, "optional", scope);
-      const origins = this.use(input, "optional", scope);
+      const origins = this.useOptionally(input, scope);
+      if (args.length > 1) record(origins, "alternative", input, scope, [], "default");
       const [fallback = []] = args.map((one) => this.visit(one, scope));
       if (fallback.includes("list")) record(origins, "list", input, scope);
       return [...origins, ...fallback];
     }
-    for (const one of args) this.use(one, "print", scope);
+    const isSeparator = name === "join" && input.typename === "Literal";
+    for (const one of args) this.use(one, isSeparator ? "list" : "print", scope);
     const origins = this.visit(input, scope);
     const items = (): Origin[] => itemsOf(origins);
     const use = (kind: UseKind, used = origins): readonly Origin[] => record(used, kind, input, scope);
     if (name === "safe") return use("safe");
+    if (name === "mandatory") return origins;
     if (onNumbers.has(name)) record(origins, "arithmetic", input, scope, [], name);
     else if (onLists.has(name)) use("list");
+    else if (name === "ternary") use("test");
     else if (name === "dictsort") use("table");
     else if (onAnything.has(name)) use("print");
     else use(onSequences.has(name) ? "sequence" : "text");
     if (name === "sum" && args.length === 0) record(items(), "arithmetic", input, scope, [], name);
+    if (name === "min" || name === "max")
+      use("number", [...items(), ...(input.children ?? []).flatMap((one) => this.visit(one, scope))]);
+    if (/^(min|max|get|ternary)$/.test(name)) return [];
     if (name === "split") return ["strings"];
     if (name === "join") use("print", items());
-    if (/^(sort|reverse|select|reject|slice|concat)$/.test(name)) return origins;
+    if (/^(sort|reverse|select|reject|slice|concat|unique)$/.test(name)) return origins;
     if (/^(first|last|at)$/.test(name)) return items();
     return [onNumbers.has(name) || givingNumbers.has(name) ? "number" : "string"];
   }

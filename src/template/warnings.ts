@@ -2,6 +2,7 @@
 
 import { type Assignment, parseUnitFile } from "../core/unit/file.ts";
 import { splitWords } from "../core/unit/values.ts";
+import { isJinjaFile } from "./file-name.ts";
 import { quote, quoteExec } from "./filter.ts";
 import { namesUsedAs } from "./plain.ts";
 import { type Settings, type Template, textsIn } from "./template.ts";
@@ -21,7 +22,7 @@ export function escapingWarnings(template: Template, settings: Settings, text: s
           const effect = reinterpretation(given, assignment);
           return effect === undefined || isInOtherValue(given, assignment, settings)
             ? []
-            : `systemd will ${effect} in the value of ${name} in ${assignment.key}=; use the filter ${filterFor(assignment.key)}, or safe if that is intended`;
+            : `systemd will ${effect} in the value of ${name} in ${assignment.key}=; use the filter ${filterFor(assignment.key, template)}, or safe if that is intended`;
         }),
       ),
     );
@@ -39,8 +40,9 @@ const isInOtherValue = (given: string, { value }: Assignment, settings: Settings
 
 const isCommand = (key: string): boolean => /^Exec(Start|Stop|Reload|Condition)/.test(key);
 
-function filterFor(key: string): string {
+function filterFor(key: string, { source }: Template): string {
   if (isCommand(key)) return "quoteExec";
+  if (key === "Environment" && isJinjaFile(source)) return "environment on the whole NAME=value";
   return key === "Environment" ? "quote (percent escapes only %)" : "percent";
 }
 

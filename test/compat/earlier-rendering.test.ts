@@ -87,4 +87,52 @@ test("a command whose path may contain a space is not split silently", async ({ 
   assert.not.match(quoted, "Warning");
 });
 
+test("a corrected expression restarts nothing, and does not hide later changes", async ({
+  cluster,
+  units,
+  run,
+  write,
+}) => {
+  const head = "[Service]\nExecStart=/bin/a\n";
+  const apply = (account, options = "") => {
+    write({
+      "d/a.service.njk": `${head}{% if not account == "root" %}\nUser={{ account }}\n{% endif %}\n`,
+      "d/flotilla.toml": `[[render]]\ntemplate = "a.service"\nset = { account = "${account}" }`,
+    });
+    return run(0, `apply d${options}`);
+  };
+  await cluster.start({ "a.service": head });
+  await apply("root");
+  assert.match(await apply("web"), note);
+  assert.is(units.get("a.service").text, head);
+  await apply("web", " --rerender");
+  assert.match(units.get("a.service").text, "User=web");
+  await apply("root");
+  await apply("db");
+  assert.match(units.get("a.service").text, "User=db");
+});
+
+test("apply renders only the .j2 files that flotilla.toml names", async ({ units, run, write }) => {
+  write({
+    "d/sub/a.service.j2": "[Service]\nExecStart=/bin/a {{ n }}\n",
+    "d/b.service.j2": "{{ for_another_tool }}",
+    "d/v.yml": "n: 5",
+    "d/flotilla.toml": 'submit = ["a.service"]\n[[render]]\ntemplate = "sub/a.service.j2"\nvalues = "v.yml"',
+  });
+  await run(0, "apply d");
+  assert.equal(
+    [...units.values()].map(({ text }) => text),
+    ["[Service]\nExecStart=/bin/a 5\n"],
+  );
+});
+
+test("an empty line that cuts a continuation is a change, not a comment", async ({ cluster, run, write }) => {
+  const unit = (gap) => `[Service]\nExecStart=/bin/ssh -o \\\n${gap}Compression=yes host\n`;
+  await cluster.start({ "a.service": unit("\n") });
+  const { generation } = cluster.replica.state.units.get("a.service");
+  write({ "d/a.service": unit("") });
+  assert.not.match(await run(0, "apply d"), "only comments");
+  assert.is.not(cluster.replica.state.units.get("a.service").generation, generation);
+});
+
 test.run();

@@ -101,7 +101,7 @@ test("private copies of released templates keep their text", async () => {
 
 test("a unit whose lines 0.7.0 joined is recognized, but a changed value is not mistaken for one", async () => {
   const earlier = await (await render("Nice=1{% if a and a %}0{% endif %}\nUser=u\n", ["a=no"])).earlier();
-  assert.equal([...new Set(earlier)], [`${head}Nice=1User=u\n`]);
+  assert.equal([...new Set(earlier)], [`${head}Nice=1User=u\n`, `${head}Nice=1\nUser=u\n`]);
 });
 
 for (const [body, sets, expected] of [
@@ -161,11 +161,6 @@ for (const [body, sets, expected] of [
     assert.is(await textOf(`A=${body}`, sets.split(" ")), `A=${expected}`));
 
 for (const [body, set, expected] of [
-  [
-    "{{ 1 if a }}\nB={{ a }}",
-    "a=no",
-    /:2: a is used as a condition on line 2, and as text on line 3.*front matter/,
-  ],
   ["{{ a | join }}{{ a | upper }}", "a=x", /a is used as a list.*join/],
   ["{{ a + 1 }}{{ a }}", "a=010", /a is used as a number.*float/],
   ["{{ a }}", "a=1\n2", /a contains a line break/],

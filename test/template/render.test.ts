@@ -32,7 +32,7 @@ test("an undefined variable is an error wherever it stands", () => {
   assert.is(refusal("[Unit]\nA={{ typo | default(1) }}\n"), undefinedAt(9));
   assert.match(
     refusal("[Unit]\nA={{ tags.typo }}\n"),
-    /^template-render at d\/x.service.njk:9: attempted to output null or undefined/,
+    /^template-render at d\/x.service.njk:9: tags.typo does not exist/,
   );
 });
 

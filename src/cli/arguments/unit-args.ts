@@ -1,5 +1,6 @@
 import { basename, dirname, join } from "node:path";
 import { unitTypes, unplaceableTypes } from "../../core/unit/name.ts";
+import { isJinjaFile, withoutTemplateSuffix } from "../../template/file-name.ts";
 import type { Settings } from "../../template/template.ts";
 import { usageError } from "../exit.ts";
 import { tell } from "../output/terminal.ts";
@@ -12,6 +13,8 @@ export interface UnitArgument {
   readonly template: { readonly name: string; readonly path: string } | undefined;
   /** The unit that a unit template (.njk) was rendered to. */
   readonly rendered?: string;
+  /** The template is the user's own .njk file. */
+  readonly isOwnTemplate?: boolean;
   /** The texts that earlier releases rendered from the same arguments. */
   readonly earlier?: () => Promise<string[]>;
 }
@@ -27,11 +30,15 @@ const knownSuffix = new RegExp(`\\.(${[...unitTypes, ...unplaceableTypes].join("
 /** Whether a file of this name holds a unit, also of a kind that no cluster takes. */
 export const isUnitFile = (name: string): boolean => knownSuffix.test(name);
 
+/** `app.j2` remains short for the unit `app.j2.service`. */
+const isTemplateArgument = (argument: string): boolean =>
+  argument.endsWith(".njk") || (isJinjaFile(argument) && isUnitFile(withoutTemplateSuffix(argument)));
+
 const instanceName = /^(.+@)[^@]+(\.\w+)$/;
 
 /** `dir/foo` means the unit `foo.service`, and the file `dir/foo.service`. */
 export function parseUnitArgument(argument: string): UnitArgument {
-  const stem = argument.replace(/\.njk$/, "");
+  const stem = isTemplateArgument(argument) ? withoutTemplateSuffix(argument) : argument;
   const path = knownSuffix.test(stem) ? stem : `${stem}.service`;
   const name = basename(path);
   const instance = instanceName.exec(name);
@@ -54,7 +61,7 @@ export async function renderUnitArguments(
   settings: TemplateSettings,
 ): Promise<UnitArgument[]> {
   const isSet = settings.values !== undefined || (settings.set ?? []).length > 0;
-  if (isSet && !given.some((argument) => argument.endsWith(".njk")))
+  if (isSet && !given.some(isTemplateArgument))
     throw usageError(
       "--set and --values require a unit template",
       "template names end in .njk, such as redis.service.njk; flotillactl templates lists them",
@@ -72,16 +79,23 @@ export async function renderUnitArgument(
   values: readonly string[] | undefined,
   warn: (message: string) => void = (message) => tell(`Warning: ${message}`),
 ): Promise<UnitArgument> {
-  if (!argument.endsWith(".njk")) return parseUnitArgument(argument);
+  if (!isTemplateArgument(argument)) return parseUnitArgument(argument);
   const { renderArgument } = await import("../../template/settings.ts");
-  const { name, text, files, warnings, earlier } = await renderArgument(argument, set, values);
+  const { name, text, files, warnings, earlier, shipped } = await renderArgument(argument, set, values);
   for (const warning of warnings) warn(`${name}: ${warning}`);
   if (files.length > 0)
     throw usageError(
       `${argument} needs additional files next to the unit file`,
       `run flotillactl render ${argument} --output DIR, then use DIR/${name}`,
     );
-  return { name, path: argument, template: undefined, rendered: text, earlier };
+  return {
+    name,
+    path: argument,
+    template: undefined,
+    rendered: text,
+    earlier,
+    isOwnTemplate: !shipped && !isJinjaFile(argument),
+  };
 }
 
 function unique(units: readonly UnitArgument[]): UnitArgument[] {

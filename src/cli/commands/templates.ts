@@ -4,7 +4,7 @@ import { chmod, chown, mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import type { Command } from "commander";
-import { withEarlierHashes } from "../../compat/earlier-rendering.ts";
+import { withEarlierHashes, withoutEarlierHashes } from "../../compat/earlier-rendering.ts";
 import { parseUnit } from "../../core/unit/unit.ts";
 import type { RenderedUnit } from "../../template/render.ts";
 import type { Rendering } from "../../template/settings.ts";
@@ -29,7 +29,7 @@ Filters that keep systemd from reinterpreting a value, as in {{ password | quote
 
 function defineTemplates(command: Command): void {
   command
-    .argument("[template]", "name of a shipped template, or path of a .njk file")
+    .argument("[template]", "name of a shipped template, or path of a .njk or .j2 file")
     .option("--json", "print the result as JSON")
     .addHelpText("after", filterHelp)
     .action(async (name: string | undefined, { json }: { json?: boolean }) => {
@@ -99,12 +99,12 @@ function defineRender(command: Command): void {
   command
     .argument(
       "<template>",
-      "name of a shipped template (see flotillactl templates), or path of a .njk or Compose file",
+      "name of a shipped template (see flotillactl templates), or path of a .njk, .j2 or Compose file",
     )
     .option("--set <name=value>", "set a parameter; repeat the option to build a list", collect)
     .option(
       "--values <file>",
-      "read parameters from a TOML or .json file, or from a shipped hooks/NAME.toml; later files and --set take precedence",
+      "read parameters from a TOML, .json or .yaml file, or from a shipped hooks/NAME.toml; later files and --set take precedence",
       collect,
     )
     .option("-o, --output <dir>", "write the unit to this directory instead of standard output")
@@ -132,9 +132,7 @@ function defineRender(command: Command): void {
       for (const warning of unit.warnings) tell(`Warning: ${unit.name}: ${warning}`);
       if (options.verify) await verify(unit);
       const files = await Promise.all(unit.files.map(readBeside));
-      const text =
-        options.output === undefined ? unit.text : withEarlierHashes(unit.text, await unit.earlier());
-      await deliver({ name: unit.name, text }, options);
+      await deliver(unit, options);
       for (const file of files)
         if (options.output !== undefined) await deliver(file, options);
         else
@@ -145,25 +143,41 @@ function defineRender(command: Command): void {
 }
 
 /** Adapts a rendering to its destination, and adds the warnings that apply there. */
-async function prepare(unit: Rendering, { standalone, output }: RenderOptions): Promise<Rendering> {
+async function prepare(unit: Rendering, options: RenderOptions): Promise<Rendering> {
+  const { standalone, output } = options;
   const { name, shipped } = unit;
   if (unit.text.trim() === "")
     throw new FlotillaError("template-render", "the rendered unit is empty, which systemd treats as masked", {
       at: name,
       hint: "check the template's conditions and their values; nothing was written",
     });
-  const { isSystemdDirectory, standaloneWarnings, withBootSettings } = await import(
-    "../../template/standalone.ts"
-  );
+  const { isSystemdDirectory, standaloneWarnings } = await import("../../template/standalone.ts");
   const isStandalone = standalone || (output !== undefined && isSystemdDirectory(output));
-  // The user's own template is extended only on request.
-  const text = standalone || (isStandalone && shipped) ? withBootSettings(unit, output) : unit.text;
+  const before = output === undefined ? undefined : await readText(join(output, name));
+  let { text } = unit;
+  if (isStandalone) text = await standaloneText(unit, before ?? "", options);
+  else if (output !== undefined && (shipped || (before !== undefined && before !== text)))
+    text = withEarlierHashes(text, await unit.earlier());
   const ofUnit = parseUnit(name, text)
     // Plain systemd does act on [Install].
     .warnings.filter(({ message }) => !/^(Alias|Also|DefaultInstance|WantedBy|RequiredBy)=/.test(message))
     .map(({ at, message }) => `${at.replace(`${name}:`, "line ")}: ${message}`);
   const ofDestination = isStandalone ? standaloneWarnings({ name, text }, shipped) : [];
   return { ...unit, text, warnings: [...unit.warnings, ...ofUnit, ...ofDestination] };
+}
+
+/** The text for plain systemd. A file that an earlier release wrote for the same command is kept. */
+async function standaloneText(
+  unit: Rendering,
+  before: string,
+  { standalone, output }: RenderOptions,
+): Promise<string> {
+  const { withAppendedBootSettings, withBootSettings } = await import("../../template/standalone.ts");
+  const present = withoutEarlierHashes(before);
+  if (!standalone && present === unit.text) return before;
+  // The user's own template is extended only on request. So is a file of 0.7.0, which added nothing.
+  if (!standalone && (!unit.shipped || (await unit.earlier()).includes(present))) return unit.text;
+  return present === withAppendedBootSettings(unit, output) ? before : withBootSettings(unit, output);
 }
 
 function collect(value: string, before: readonly string[] = []): string[] {

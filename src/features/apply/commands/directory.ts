@@ -12,8 +12,9 @@ import {
 import { type LocalUnit, readDropIns, readLocalUnit, readText } from "../../../cli/units/local-unit.ts";
 import type { Warning } from "../../../cli/units/resolve.ts";
 import { isGlob } from "../../../cli/units/selection.ts";
-import { isEarlierRendering, withEarlierMembership } from "../../../compat/earlier-rendering.ts";
+import { isEarlierRendering, withEarlierMembership, withStamp } from "../../../compat/earlier-rendering.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
+import { isJinjaFile, isTemplateFile } from "../../../template/file-name.ts";
 import { findShippedDirectory } from "../../../template/find.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { isQuadlet, sourceOfGenerated } from "../../containers/options.ts";
@@ -247,6 +248,8 @@ export async function readUnits(
     byName.set(unit.name, unit);
   }
   const units = new Map(known.map((unit) => [unit.name, unit]));
+  for (const unit of rendered.filter(({ isOwnTemplate }) => isOwnTemplate))
+    byName.set(unit.name, { ...unit, rendered: withStamp(unit.rendered ?? "", units.get(unit.name)?.text) });
   const outdated: string[] = [];
   for (const unit of isRerendering ? [] : rendered) {
     const text = units.get(unit.name)?.text;
@@ -304,7 +307,7 @@ async function read(
   return { ...local, isFollower };
 }
 
-/** Each unit template of the directory is rendered once, unless flotilla.toml has entries for it. */
+/** Each .njk file is rendered once, unless flotilla.toml has entries for it. A .j2 file needs an entry: it may serve another tool. */
 async function renderAll(
   tree: Tree,
   sources: readonly RenderedSource[],
@@ -322,7 +325,8 @@ async function renderAll(
   return Promise.all(
     all.map(async ({ template, path, set, values, at }) => {
       const warn = (message: string): void => void warnings.push({ at, message });
-      const argument = path ?? (await locate(tree, template.replace(/(\.njk)?$/, ".njk"), warn));
+      const argument =
+        path ?? (await locate(tree, isTemplateFile(template) ? template : `${template}.njk`, warn));
       const ownValues = await Promise.all(values.map((file) => locate(tree, file, warn)));
       const unit = await renderUnitArgument(argument, set, ownValues, warn).catch((error) => {
         const isOfSettings =
@@ -330,7 +334,10 @@ async function renderAll(
         throw isOfSettings ? placedAt(error, at) : error;
       });
       // Attached files are relative to a template in the directory, or else to the directory itself.
-      return { ...unit, path: join(path ? dirname(path) : directory, unit.name) };
+      return {
+        ...unit,
+        path: join(path || isJinjaFile(argument) ? dirname(argument) : directory, unit.name),
+      };
     }),
   );
 }

@@ -1,0 +1,153 @@
+import "../features.ts";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { renderArgument } from "../../src/template/settings.ts";
+import { describeError } from "../../src/util/error.ts";
+
+const directory = mkdtempSync(`${tmpdir()}/flotilla-expressions-`);
+test.after(() => rmSync(directory, { recursive: true }));
+
+function file(name, text) {
+  writeFileSync(`${directory}/${name}`, text);
+  return `${directory}/${name}`;
+}
+
+const head = "[Service]\nExecStart=";
+
+/** The command with its warnings, or the refusal. `given` is YAML, a table for JSON, or a list for --set. */
+async function outcome(suffix, body, given) {
+  const template = file(`a.service.${suffix}`, `${head}${body}\n\n`);
+  const values = typeof given === "string" ? file("v.yml", given) : file("v.json", JSON.stringify(given));
+  try {
+    const { text, warnings } = await (Array.isArray(given)
+      ? renderArgument(template, given)
+      : renderArgument(template, [], values));
+    return [text.slice(head.length).trimEnd(), ...warnings].join(" ! ");
+  } catch (error) {
+    return `refused ${describeError(error).replace(`${template}:`, "")}; ${error.hint}`;
+  }
+}
+
+function check(suffix, body, given, expected) {
+  test(`.${suffix}: ${JSON.stringify(body)} with ${JSON.stringify(given)}`, async () => {
+    const actual = await outcome(suffix, body, given);
+    (typeof expected === "string" ? assert.is : assert.match)(actual, expected, actual);
+  });
+}
+
+const t = { a: 1, b: 2 };
+const l = [
+  { n: "x", mode: "rw" },
+  { n: "y", mode: "ro", on: false },
+];
+
+// The template, its values, the outcome in a .j2 file, and that in a .njk file if it differs.
+for (const [body, given, jinja, nunjucks = jinja] of [
+  ['{{ u if not u == "root" }}', ["u=web"], "web"],
+  ["{{ n * 3 // 4 }} {{ -n % 5 }} {{ 1 if 1 < n < 3 else 0 }}", ["n=2048"], "1536 2 0"],
+  ["{{ 1 if a or b else 0 }}", { a: [], b: {} }, "0"],
+  ["{% for k in t %}{{ k }}{% endfor %}", { t }, "ab"],
+  ["{% for k, v in t.items() %}{{ k }}{{ v }}{% endfor %}", { t }, "a1b2"],
+  ['{{ "%02d" % n }}{{ "-%s" % s }}', ["n=3", "s=x"], "03-x"],
+  ["{{ a | lower }}", { a: false }, "false"],
+  ["{% for x in a + b %}<{{ x }}>{% endfor %}", { a: ["ab"], b: ["c"] }, "<ab><c>"],
+  ["{{ (a + ['c']) | join('+') }} {{ '+'.join(b) }}", ["a=ab", "b=de"], "ab+c de"],
+  ['{{ 1 if s in ("a", "b") }}', ["s=a"], "1"],
+  ['{{ l | selectattr("mode", "equalto", "rw") | join("", "n") }}', { l }, "x"],
+  ["{% for x in l if x.on | default(true) %}{{ x.n }}{% endfor %}", { l }, "x"],
+  ['{% set a, b = s.split(":") %}{{ b }} {{ a }}', ["s=h:1"], "1 h"],
+  ['{{ 1 if v is version("2.9", ">=") }}', ["v=2.10"], "1"],
+  [
+    "{% set c = namespace(n=0) %}{% for x in l %}{% set c.n = c.n + x %}{% endfor %}{{ c.n }}",
+    { l: [1, 2] },
+    "3",
+  ],
+  ["{{ 1 if a is none and t.a is none }}", { a: null, t: { a: null } }, "1"],
+  ["{{ 1 if a | default(True) and not None }}", {}, "1"],
+  ["{{ p | dirname }} {{ p | basename }} {{ a | bool | ternary(1, 0) }}", { p: "/a/b", a: "no" }, "/a b 0"],
+  ["a\n{{ 'b' | comment }}", {}, "a\n#\n# b\n#"],
+  ["{{ {'t': t} | combine({'t': {'a': 3}}, recursive=True) | to_json }}", { t }, '{"t": {"a": 3, "b": 2}}'],
+  [
+    "{{ s | regex_replace('^(?P<h>.*):(.*)', '\\\\2 \\\\g<h>') }} {{ s | regex_search('[0-9]') }}",
+    ["s=h:1"],
+    "1 h 1",
+  ],
+  ["{{ [[1, 2], None] | flatten | union([2, 3]) | difference([1]) | intersect([3, 2]) | join }}", {}, "23"],
+  ["{{ t | dict2items | map(attribute='key') | select('match', 'b') | join }}", { t }, "b"],
+  ["{% set l = [1] %}{% set _ = l.append(2) %}{{ l.pop(0) }}{{ l[-1] }}{{ s[1:] }}", { s: "ab" }, "12b"],
+  ["{{ y }} {{ 1 if a else 0 }} {{ d }} {{ e }}", "y: n\na: no\nd: 2026-01-02\ne: 1e3", "n 0 2026-01-02 1e3"],
+  ["{{ a }}", "a: 2.0", "2.0", /^2 ! the number a/],
+  ["{{ a }}", "a: '{{b}}'", /not expanded/],
+  ["{{ a }}", "a: !vault x", /^refused cannot read values.*line 1.*!vault/],
+  ["{{ t | join }}", "t: {9: a, 1: b}", /^19 ! line 2: keys that are numbers/],
+  ['{{ "/srv/" ~ t.typo }}', { t }, /^refused 2: t.typo does not exist/],
+  ["a\nB={{ 1 | shout }}", {}, /^refused 3: filter not found: shout/],
+  ["{{ 1 is loud }}", {}, /^refused 2: test not found: loud/],
+  ["{{ a - 1 }}", { a: "1G" }, /^refused 2: cannot apply - to text.*int/],
+  ["{{ 1 / 0 }}", {}, /^refused 2: division by zero/],
+  ["{{ 2 ** 64 }}", {}, /^refused 2: the number is too large/],
+  ["{{ 'a'.concat(t.typo) }}", { t }, /^refused 2/],
+  ["a \\ \n  -b", {}, /^refused .*:2: white space after the backslash/],
+  [
+    "ssh -o \\\n{% if 1 %}\nCompression=yes \\\n{% endif %}\nPort=1",
+    {},
+    "ssh -o \\\nCompression=yes \\\nPort=1",
+  ],
+  ["{% if a %}--db {% endif %}{{ a }}", ["a=0"], /^--db 0 ! a=0 counts as true/],
+  ["{{ 1 if a }} {{ a }}", ["a=no"], /^1 no ! a=no counts as true/],
+  ["{{ 1 if a }} {{ a }}", { a: "0" }, "1 0", /^1 0 ! a is quoted/],
+  ["{{ a + b }}", { a: "1", b: "2" }, "12", /^12 ! a is quoted/],
+  [
+    "{{ a | default(5, true) }}{{ 1 if a > 10 }}",
+    ["a=0"],
+    /^5 ! a=0 counts as false/,
+    /^0 ! a=0 counts as true/,
+  ],
+  // What a .njk file keeps.
+  ["{{ 1 if t.typo else 0 }}", { t }, /^refused 2: t.typo does not/, /^0 ! line 2: t.typo does not exist/],
+  [
+    "{% set a = 1 %}{% for x in [5] %}{% set a = x %}{% endfor %}{{ a }}",
+    {},
+    "1",
+    /^5 ! line 2: .*namespace/,
+  ],
+  ["a{% if 1 %}\n  {% if 1 %}-b{% endif %}{% endif %}", {}, "a  -b", /^a-b ! line 2 joins two words/],
+  ['{{ "\\." }}', {}, "\\.", /^\. ! line 2: a backslash/],
+  ["{{ true }} {{ 4 / 2 }}", {}, "True 2.0", "true 2"],
+  ["{{ [1, 2] }}", {}, "[1, 2]", /^1,2 ! line 2/],
+  ['{{ "aa".replace("a", "b") }}', {}, "bb", /^ba ! line 2/],
+  ["{{ 2.5 | round | int }} {{ '5M' | int }}", {}, "2 0", /^3 5 ! line 2/],
+  ["{{ 'x' | int | default(5) }} {{ 'x' | int + 1 }}", {}, "0 1", "5 1"],
+  ["{{ 1 + 2 ~ 's' }}", {}, /^refused 2: cannot apply/, "3s"],
+  ["{{ 'ab'.length }}", {}, /^refused 2: .*\| length/, "2"],
+  ["{{ 'a b' | quote }}", {}, "'a b'", '"a b"'],
+  ["a{% if 1 %} -b{% endif %}\nUser=u", {}, /^a -bUser=u ! a tag joins ExecStart=/, "a -b\nUser=u"],
+  // The sandbox.
+  ["{{ ['a'] | map(attribute='constructor.name') | first }}", {}, /^refused 2/],
+  ["{{ t.__proto__.toString() }}", { t }, /^refused 2/],
+  ["{{ 1 | constructor }}", {}, /^refused 2: filter not found/],
+  ["{% set n = namespace() %}{% set n.__proto__ = t %}{{ n.keys() | join }}", { t }, "__proto__"],
+  ...[
+    "'ab' * 999999999",
+    "'%999999999d' % 1",
+    "('a' * 999) | map('center', 99999)",
+    "('a' * 9999) | regex_replace('', 'b' * 9999)",
+  ].map((expression) => [`{{ ${expression} }}`, {}, /^refused 2: .*256 KiB/]),
+]) {
+  check("j2", body, given, jinja);
+  check("njk", body, given, nunjucks);
+}
+
+test("the first line of a .j2 file can set its options", async () => {
+  const text = "#jinja2: lstrip_blocks: True\n[Unit]\n  {% if 1 %}\nA=1\n  {%+ endif %}B=2\n";
+  assert.is((await renderArgument(file("a.service.j2", text), [])).text, "[Unit]\nA=1\n  B=2\n");
+});
+
+test("a mount is named after its Where=", async () => {
+  const template = file("a.mount.njk", "[Mount]\nWhat=tmpfs\nWhere={{ where }}\n");
+  assert.is((await renderArgument(template, ["where=/mnt/a-b/"])).name, "mnt-a\\x2db.mount");
+});
+
+test.run();
