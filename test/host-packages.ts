@@ -14,6 +14,7 @@ export const hostPackages: readonly HostPackage[] = [
   { name: "libsystemd-dev", provides: "/usr/include/systemd/sd-journal.h" },
   { name: "openssh-sftp-server", provides: "/usr/lib/openssh/sftp-server" },
   { name: "openssl", provides: "openssl" },
+  { name: "iproute2", provides: "ss" },
   { name: "patch", provides: "patch" },
   { name: "perl-base", provides: "perl" },
   { name: "podman", provides: "podman" },
