@@ -17,10 +17,13 @@ export function parseEntry(line: string): JournalEntry | undefined {
   }
 }
 
+export const isBytes = (value: unknown): value is number[] =>
+  Array.isArray(value) && value.every((byte) => typeof byte === "number");
+
 /** journalctl writes a value that is not UTF-8 as an array of bytes, and a repeated field as an array of values. */
 export function textOf(value: unknown): string {
   if (!Array.isArray(value)) return value === null || value === undefined ? "" : String(value);
-  if (value.every((byte) => typeof byte === "number")) return Buffer.from(value).toString("utf8");
+  if (isBytes(value)) return Buffer.from(value).toString("utf8");
   return textOf(value[0]);
 }
 

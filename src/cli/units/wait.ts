@@ -5,6 +5,7 @@ import { holdsMs } from "../../core/unit/status.ts";
 import { sleep } from "../../util/clock.ts";
 import { showProgress } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
+import { awaitsCheck, createCheckReporter } from "./checks.ts";
 import { throwOnFailures } from "./failures.ts";
 
 /** What a command waits for: fleet's three states, a stop, or the end of a destroyed unit. */
@@ -190,6 +191,7 @@ export async function waitForUnits(session: Session, wait: Wait): Promise<UnitFa
   const deadlineMs = clock.now() + wait.timeoutMs;
   const failures: UnitFailure[] = [];
   const held = new Map<string, Held>();
+  const checks = createCheckReporter(client);
   const open = new Set(wait.names);
   const revised = new Set(wait.revised);
   const withoutOldRollback = (unit: UnitView): UnitView =>
@@ -231,6 +233,10 @@ export async function waitForUnits(session: Session, wait: Wait): Promise<UnitFa
         pollMs = 0;
       }
     }
+    if (wait.goal === "launched")
+      checks.watch(
+        answer.units.filter((unit) => open.has(unit.name) && awaitsCheck(unit)).map(({ name }) => name),
+      );
     showProgress(describeProgress([...open].map((name) => byName.get(name))));
     if (open.size > 0) await sleep(clock, pauseMs(open.size));
   }
@@ -301,9 +307,12 @@ async function readyMachines({ client }: Session): Promise<string[]> {
 }
 
 function describeProgress(units: readonly (UnitView | undefined)[]): string | undefined {
-  const [first] = units;
+  // The others often wait for this one.
+  const first = units.find((unit) => unit && awaitsCheck(unit)) ?? units[0];
   if (first === undefined) return undefined;
   const others = units.length > 1 ? ` and ${units.length - 1} more` : "";
-  const why = first.health?.isStarting ? `still starting: ${first.health.reason}` : first.pending;
+  const why = first.health?.isStarting
+    ? `still starting: ${first.health.reason}`
+    : ((awaitsCheck(first) ? first.health?.reason : null) ?? first.pending);
   return `waiting for ${first.name}${others}${why === null ? "" : `: ${why}`}`;
 }

@@ -175,11 +175,15 @@ const invalidResponse = ({ kind, port }: PortCheck): CheckResult => ({
 });
 
 /** The time that container-check.sh needs after a timeout. */
-const CLEANUP_MS = 5_000;
+export const CLEANUP_MS = 5_000;
+
+/** The container whose own health check the command runs, if any. */
+export const checkedContainer = (command: string): string | undefined =>
+  /^(?:\/usr\/bin\/)?podman healthcheck run (\w[\w.-]*)$/.exec(command)?.[1];
 
 /** The script for a command, and its limit. Killing Podman would leave the processes of its check in the container. */
 function withCleanup(command: string, limitMs: number): [script: string, limitMs: number] {
-  const [, container] = /^(?:\/usr\/bin\/)?podman healthcheck run (\w[\w.-]*)$/.exec(command) ?? [];
+  const container = checkedContainer(command);
   if (container === undefined) return [command, limitMs];
   const functions = shellScript("features/health/scripts/container-check.sh");
   return [`${functions}check_container ${container} ${Math.ceil(limitMs / 1000)}`, limitMs + CLEANUP_MS];

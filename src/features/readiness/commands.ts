@@ -7,6 +7,7 @@ import { exitCodes } from "../../cli/exit.ts";
 import { askForMachine, callMachine, formatMachine } from "../../cli/machines/names.ts";
 import { output, showProgress, tell } from "../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../cli/session.ts";
+import { awaitsCheck, describeCheck, runCheck } from "../../cli/units/checks.ts";
 import {
   expandProjects,
   isProjectService,
@@ -24,6 +25,7 @@ import { templateOfPrimaryUnit } from "../datasets/options/replica-set.ts";
 import type { BackupView } from "../datasets/routes/backup-view.ts";
 import { lastOutputOf } from "../diagnosis/commands/log-reader.ts";
 import { serviceStateOn } from "../diagnosis/commands/service-state.ts";
+import type { CheckFailure } from "../diagnosis/routes/contract.ts";
 import type { GroupLossView, MachineLossView, ReadyAnswer, WhyAnswer } from "./routes.ts";
 
 /** More reasons of one kind are summarized, because a hundred machines may each report a different amount of free memory. */
@@ -365,8 +367,9 @@ const describeData = (group: GroupLossView): string[] =>
     return `    ${loss.unit} would lose recent writes: its latest ${snapshot} is ${age}`;
   });
 
+type CheckedAnswer = WhyAnswer & { readonly check?: CheckFailure | null | undefined };
 /** The answer about a unit, with its last lines if it fails. */
-type Finding = WhyAnswer & { readonly log: readonly string[] };
+type Finding = CheckedAnswer & { readonly log: readonly string[] };
 
 const isFailing = (unit: UnitView): boolean =>
   servingStatusOn(unit, mainObservation(unit)).state === "failed" ||
@@ -374,14 +377,15 @@ const isFailing = (unit: UnitView): boolean =>
 
 async function examine(session: Session, name: string): Promise<Finding> {
   const answer = await session.client.call("GET /v1/units/:name/why", { path: { name } });
+  const check = awaitsCheck(answer.unit) ? (await runCheck(session.client, name))?.failure : undefined;
   const seen = mainObservation(answer.unit);
-  if (!seen || !isFailing(answer.unit)) return { ...answer, log: [] };
+  if (!seen || !isFailing(answer.unit)) return { ...answer, check, log: [] };
   const log = await lastOutputOf(session, name, seen.machine.id).catch((error) => {
     if (session.signal.aborted) throw error;
     tell(`Warning: cannot read the log of ${name}: ${describeError(error)}`);
     return [];
   });
-  return { ...answer, log };
+  return { ...answer, check, log };
 }
 
 async function why(given: string, { json }: { readonly json?: boolean }, self: Command): Promise<void> {
@@ -403,7 +407,8 @@ function explainProject(own: Finding, members: readonly Finding[], nowMs: number
   const failing = members.filter(({ unit }) => isFailing(unit));
   // While the project's own unit is down, its reason is that of all containers.
   const troubled = members.filter(
-    ({ unit }) => !isFailing(unit) && (unit.undone ?? (isUp && (unit.pending ?? runProblem(unit)))),
+    ({ unit, check }) =>
+      !isFailing(unit) && (check ?? unit.undone ?? (isUp && (unit.pending ?? runProblem(unit)))),
   );
   const stateOf = ({ unit }: Finding): string => {
     const state = serviceStateOn(unit, mainObservation(unit));
@@ -424,7 +429,7 @@ function explainProject(own: Finding, members: readonly Finding[], nowMs: number
     ...[...failing, ...troubled].flatMap((one) => [
       "",
       ...explainState(one, nowMs),
-      ...explainProblems(one.unit, one.log),
+      ...explainProblems(one, one.log),
     ]),
     "",
     ...(isUp && own.unit.machine
@@ -442,14 +447,14 @@ function defineWhy(command: Command): void {
 }
 
 /** Explains a unit, with suggested commands. `journal` is the end of its journal, if it has failed. */
-export function explain(answer: WhyAnswer, journal: readonly string[], nowMs: number): string[] {
+export function explain(answer: CheckedAnswer, journal: readonly string[], nowMs: number): string[] {
   return [...explainState(answer, nowMs), ...explainDetails(answer, journal, nowMs)];
 }
 
-function explainDetails(answer: WhyAnswer, journal: readonly string[], nowMs: number): string[] {
+function explainDetails(answer: CheckedAnswer, journal: readonly string[], nowMs: number): string[] {
   const { unit } = answer;
   return [
-    ...explainProblems(unit, journal),
+    ...explainProblems(answer, journal),
     ...(answer.transfers ?? []).map(
       ({ by, bytes }) =>
         `In progress: ${by}${bytes === null ? "" : `, which has copied ${formatSize(bytes)}`}.`,
@@ -548,7 +553,7 @@ function explainGlobal({ name, desired, observed }: UnitView): string[] {
 }
 
 /** What the unit waits for, and its problems. The reasons of other machines are printed later. */
-function explainProblems(unit: UnitView, journal: readonly string[]): string[] {
+function explainProblems({ unit, check }: CheckedAnswer, journal: readonly string[]): string[] {
   const { name, pending, health, undone, machine } = unit;
   const own = unit.reasons.filter((reason) =>
     unit.isGlobal ? reason.constraint === "machine" : machine !== null || reason.machine === null,
@@ -560,6 +565,7 @@ function explainProblems(unit: UnitView, journal: readonly string[]): string[] {
     ...(health?.status === "unhealthy"
       ? [`It is unhealthy: ${health.reason ?? "the health check is failing"}`]
       : []),
+    ...(check ? describeCheck(`The health check of ${name} fails`, check) : []),
     ...explainCollisions(unit),
     ...(unit.claimCollisions ?? []).map(
       (other) => `It shares ${other.claim} with ${other.unit}. Move or unload one of them.`,

@@ -17,6 +17,7 @@ operate  POST   /v1/move
 operate  POST   /v1/status
 operate  GET    /v1/journal
 operate  GET    /v1/logs
+operate  GET    /v1/units/:name/check
 read     GET    /v1/usage
 operate  POST   /v1/quadlet
 operate  POST   /v1/images

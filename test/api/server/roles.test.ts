@@ -57,6 +57,7 @@ const access = {
     "GET /v1/journal",
     "GET /v1/logs",
     "GET /v1/reboots/plan",
+    "GET /v1/units/:name/check",
     "GET /v1/units/:name/saved-path",
     "PATCH /fleet/v1/machines",
     "POST /v1/artifacts",

@@ -157,4 +157,32 @@ test("the commands work with a leader of release 0.7.0", async () => {
   assert.match((await ctl("ps")).stdout, /shop-db .* crashing/);
 });
 
+/** Follows lines that all have one timestamp. Each stream breaks, and the journal then has the next of these contents. */
+function followBurst(journals: number[][]) {
+  const interrupt = new AbortController();
+  cluster.routes.set("GET /v1/watch", () => 'event: whole\ndata: {"units":[]}\n\n');
+  cluster.routes.set("GET /v1/logs", ({ cursor, sinceUs, follow }) => {
+    const [numbers] = journals;
+    if (follow === "1" && journals.length === 1) interrupt.abort();
+    else if (follow === "1") journals.shift();
+    const lines = numbers
+      .map((number) => ({ unit: db, timeUs: 1, message: String(number), cursor: `i=${number}` }))
+      .filter((line) => (cursor ? line.cursor >= cursor : line.timeUs >= Number(sinceUs)));
+    return asLines(cursor || follow === "1" ? lines : lines.reverse());
+  });
+  return ctl("logs -f shop-db", { interrupt: interrupt.signal });
+}
+
+test("logs -f resumes within a burst", async () => {
+  const { stdout, stderr } = await followBurst([[1], [1, 2, 3]]);
+  assert.equal(stdout.match(/\d+/g), ["1", "2", "3"]);
+  assert.is(stderr, "");
+});
+
+test("logs -f warns if the journal has lost its position", async () => {
+  const { stdout, stderr } = await followBurst([[1], [5]]);
+  assert.equal(stdout.match(/\d+/g), ["1", "5"]);
+  assert.match(stderr, /lines on m1 .* may be missing/);
+});
+
 test.run();

@@ -1,7 +1,7 @@
 import { statusOn } from "../../../api/contract/health.ts";
 import type { SubmitAnswer, UnitView } from "../../../api/contract/unit.ts";
 import { isRefusal } from "../../../cli/exit.ts";
-import { tell } from "../../../cli/output/terminal.ts";
+import { logProgress, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { throwOnFailures } from "../../../cli/units/failures.ts";
 import {
@@ -49,6 +49,7 @@ export async function execute(
   timeoutMs: number,
   shown: readonly Warning[] = [],
 ): Promise<void> {
+  logProgress();
   const warn = createWarn(shown);
   const replacement = createReplacement(session, plan, timeoutMs);
   const failures: UnitFailure[] = [];

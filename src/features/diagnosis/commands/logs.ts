@@ -37,6 +37,8 @@ interface Source {
 }
 
 type Line = LogLine & { readonly machine: MachineRef };
+/** The last line that was read, or only a time. Many lines can have the same time. */
+type Position = Pick<LogLine, "timeUs"> & Partial<LogLine>;
 type Place = { readonly unit: string; readonly machine: MachineRef };
 
 const REQUESTS_AT_ONCE = 8;
@@ -133,24 +135,51 @@ const hasCode = (error: unknown, code: RegExp): boolean =>
 async function followSource(
   { client, signal }: Session,
   { machine, units }: Source,
-  fromUs: number,
+  start: Position,
   onLine: (line: Line) => void,
 ): Promise<void> {
-  const query = { unit: units.join(","), machine: machine.id, follow: true, sinceUs: fromUs };
+  let last = start;
   let hasWarned = false;
+  const query = (follow: boolean) => ({
+    unit: units.join(","),
+    machine: machine.id,
+    follow,
+    lines: LOG_LINES_MAX,
+    sinceUs: last.timeUs + 1,
+    cursor: last.cursor,
+  });
   const accept = (line: LogLine): void => {
-    query.sinceUs = line.timeUs + 1;
     hasWarned = false;
+    if (line.cursor && line.cursor === last.cursor) return;
+    if (line.cursor || !last.cursor) last = line;
     onLine({ ...line, machine });
+  };
+  /** Reads the lines since the last one, and returns whether they are complete. */
+  const catchUp = async (): Promise<boolean> => {
+    const { cursor, unit = "" } = last;
+    if (!cursor) {
+      const lines = await readLogs(client, query(false));
+      lines.forEach(accept);
+      return lines.length < LOG_LINES_MAX;
+    }
+    let first: LogLine | undefined;
+    await streamLogs(client, query(false), (line) => {
+      first ??= line;
+      accept(line);
+    });
+    // The first position may be that of a unit that has left the machine, whose lines are not read again.
+    return first?.cursor === cursor || !units.includes(unit);
   };
   for (let waitMs = 0; ; ) {
     try {
       await pause(waitMs, undefined, { signal });
       // journalctl --follow shows only the present boot, and the machine may have rebooted.
-      if (waitMs > 0)
-        (await readLogs(client, { ...query, follow: false, lines: LOG_LINES_MAX })).forEach(accept);
+      if (waitMs > 0 && !(await catchUp()))
+        tell(
+          `Warning: some lines on ${callMachine(machine)} may be missing: the last line that was read cannot be found`,
+        );
       waitMs = RETRY_MS;
-      await streamLogs(client, query, accept);
+      await streamLogs(client, query(true), accept);
     } catch (error) {
       if (signal.aborted || hasCode(error, /^(unit|machine)-not-found$/)) return;
       if (isPassing(error, true)) continue;
@@ -160,12 +189,12 @@ async function followSource(
   }
 }
 
-/** Follows the named units wherever they are placed, until Ctrl-C. `startOn` gives the time of the first line to print. */
+/** Follows the named units wherever they are placed, until Ctrl-C. `startOn` gives the position after which lines are printed. */
 async function followUnits(
   session: Session,
   given: readonly string[],
   first: readonly Place[],
-  startOn: (machine: MachineRef) => number,
+  startOn: (machine: MachineRef) => Position,
   printer: (lines: readonly Line[]) => void,
 ): Promise<void> {
   const { client, clock, signal } = session;
@@ -224,8 +253,8 @@ async function showLogs(
   if (Math.min(lines, merged.length) === LOG_LINES_MAX)
     tell(`Warning: only the last ${LOG_LINES_MAX} lines are shown`);
   if (follow) {
-    const startOn = ({ id }: MachineRef): number =>
-      recent.has(id) ? (recent.get(id)?.at(-1)?.timeUs ?? sinceUs - 1) + 1 : startUs;
+    const startOn = ({ id }: MachineRef): Position =>
+      recent.get(id)?.at(-1) ?? { timeUs: (recent.has(id) ? sinceUs : startUs) - 1 };
     await followUnits(session, given, present, startOn, printer);
     process.exitCode = exitCodes.interrupted;
   } else if (recent.size === 0 || present.some(({ machine }) => !recent.has(machine.id)))

@@ -12,6 +12,13 @@ export const logsQuery = z.object({
     .min(0)
     .default(0)
     .describe("the earliest time, in microseconds since the epoch on the machine's clock"),
+  cursor: z
+    .string()
+    .regex(/^[\w=;]{1,300}$/)
+    .optional()
+    .describe(
+      "the `cursor` of a line: that line and all later ones, oldest first; overrides `sinceUs` and `lines`",
+    ),
   follow: flag.default(false).describe("1: all lines from `sinceUs` on, oldest first, and then new lines"),
   failures: flag.default(false).describe("1: include systemd's reports of failures"),
 });
@@ -21,7 +28,22 @@ export interface LogLine {
   /** Microseconds since the epoch, on the machine's clock. */
   readonly timeUs: number;
   readonly message: string;
+  /** Its position in the journal. Absent where a reader cannot resume, and from leaders up to release 0.8.0. */
+  readonly cursor?: string | undefined;
 }
+
+const checkFailure = z.strictObject({
+  command: z.string().describe("the check; for a container, its own command"),
+  reason: z.string(),
+  output: z.array(z.string()).describe("the last lines that the command wrote"),
+});
+export type CheckFailure = Of<typeof checkFailure>;
+
+export const checkAnswer = z.strictObject({
+  failure: checkFailure.nullable().describe("null if the check passes, or the unit has none or does not run"),
+  wasRun: z.boolean().describe("whether this request ran a command on the machine"),
+});
+export type CheckAnswer = Of<typeof checkAnswer>;
 
 export const usageAnswer = z.strictObject({
   services: z.array(

@@ -7,12 +7,15 @@ import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
 import { withDeadline } from "../../../core/machine/ssh/lifetime.ts";
+import { overSsh } from "../../../core/machine/ssh/ssh.ts";
 import { streamJournal } from "../../../core/machine/systemd/journal.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { isContainer } from "../../containers/options.ts";
+import { type ReportedCheck, reportCheck } from "../scripts/check-report.ts";
 import type { Usage } from "../scripts.ts";
-import { logsQuery, type UsageAnswer, usageAnswer } from "./contract.ts";
+import { explainCheck } from "./check.ts";
+import { type CheckFailure, checkAnswer, logsQuery, type UsageAnswer, usageAnswer } from "./contract.ts";
 import { logFields, logLinesIn } from "./log-lines.ts";
 
 /** Leaves `ps` enough time to answer within two seconds. */
@@ -81,41 +84,60 @@ const routes = [
   }),
   route("GET /v1/logs", "operate", {
     summary:
-      "Read what units have written on one machine, newest first, as lines of JSON with `unit`, `timeUs` and `message`",
+      "Read what units have written on one machine, newest first, as lines of JSON with `unit`, `timeUs`, `message` and `cursor`",
     isUnconfirmed: true,
     query: logsQuery,
     answer: "text",
     handle: ({ leading: { leader, machineRequests }, query, signal }) => {
       const { state, catalog } = leader.view;
-      const { sinceUs, follow, failures } = query;
+      const { sinceUs, cursor, follow, failures } = query;
+      const isReversed = !follow && cursor === undefined;
       // A unit may be destroyed while a client follows it with others.
       const units = query.unit.split(",").filter((name) => state.units.has(name));
       if (units.length === 0) throw new FlotillaError("unit-not-found", `no such unit: ${query.unit}`);
       const machine = state.machines.get(query.machine);
       if (!machine) throw new FlotillaError("machine-not-found", "the machine is not part of the cluster");
       const containers = units.filter((name) => isContainer(catalog.get(name)?.text ?? ""));
-      const journal = machineRequests.logEntries(machine, { units, sinceUs, follow }, signal);
-      const lines = follow ? Number.POSITIVE_INFINITY : query.lines;
-      return textStream(logLinesIn(journal, { units, containers, failures, lines }));
+      const journal = machineRequests.logEntries(
+        machine,
+        { units, sinceUs, cursor, follow, isReversed },
+        signal,
+      );
+      const lines = isReversed ? query.lines : Number.POSITIVE_INFINITY;
+      return textStream(logLinesIn(journal, { units, containers, failures, lines, isReversed }));
     },
+  }),
+  route("GET /v1/units/:name/check", "operate", {
+    summary: "Run the health check of a unit that is not healthy once, and return its output",
+    answer: checkAnswer,
+    handle: ({ leading, path }) => explainCheck(leading, path.name),
   }),
 ];
 
+interface LogRange {
+  readonly units: readonly string[];
+  readonly sinceUs: number;
+  readonly cursor: string | undefined;
+  readonly follow: boolean;
+  readonly isReversed: boolean;
+}
+
 const machineRequests = (to: ConnectOptionsOf) => ({
+  reportCheck: (machine: MachineRecord, check: ReportedCheck): Promise<CheckFailure | null> =>
+    overSsh(to(machine), (connection) => reportCheck(connection, check)),
   logEntries: (
     machine: MachineRecord,
-    {
-      units,
-      sinceUs,
-      follow,
-    }: { readonly units: readonly string[]; readonly sinceUs: number; readonly follow: boolean },
+    { units, sinceUs, cursor, follow, isReversed }: LogRange,
     signal: AbortSignal,
   ): AsyncIterable<Buffer> => {
     const flags = [
       // Without --all, a message of more than 4096 bytes is left out.
       ...["--all", `--output-fields=${logFields.join(",")}`],
-      `--since=@${Math.floor(sinceUs / 1e6)}.${String(sinceUs % 1e6).padStart(6, "0")}`,
-      ...(follow ? [] : ["--reverse"]),
+      // In older versions, --after-cursor skips a line if the cursor's own entry is gone or filtered out.
+      cursor
+        ? `--cursor=${cursor}`
+        : `--since=@${Math.floor(sinceUs / 1e6)}.${String(sinceUs % 1e6).padStart(6, "0")}`,
+      ...(isReversed ? ["--reverse"] : []),
     ];
     return streamJournal({ ...to(machine), signal }, { units, lines: "all", output: "json", follow, flags });
   },

@@ -11,18 +11,23 @@ kill_check() {
   done
 }
 
-# check_container CONTAINER SECONDS returns Podman's status, or 137 if the check was killed after that time.
-check_container() {
+# run_check SECONDS ARGUMENT... returns Podman's status, or 137 if the check was killed after that time. Its output goes to stderr.
+run_check() {
+  check_seconds=$1
+  shift
   {
     status=0
     # Podman gets time to remove its record of a killed check.
-    FLOTILLA_CHECK=$$ timeout -s KILL $(($2 + 3)) \
-      podman --events-backend=none --log-level=error healthcheck run "$1" >/dev/null 2>&1 || status=$?
+    FLOTILLA_CHECK=$$ timeout -s KILL $((check_seconds + 3)) \
+      podman --events-backend=none --log-level=error "$@" >&2 || status=$?
     echo $status
   } | (
-    if status=$(timeout "$2" cat); then exit "${status:-137}"; fi
+    if status=$(timeout "$check_seconds" cat); then exit "${status:-137}"; fi
     kill_check $$
     cat >/dev/null
     exit 137
   )
 }
+
+# check_container CONTAINER SECONDS
+check_container() { run_check "$2" healthcheck run "$1" 2>/dev/null; }

@@ -4,6 +4,7 @@ import { follow } from "../../../cli/follow.ts";
 import { callMachine } from "../../../cli/machines/names.ts";
 import { print } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
+import { createCheckReporter } from "../../../cli/units/checks.ts";
 import { throwOnFailures } from "../../../cli/units/failures.ts";
 import { failuresAmong, type UnitFailure } from "../../../cli/units/wait.ts";
 import { sharesFailure } from "../../../compat/commands/earlier-sentences.ts";
@@ -43,6 +44,7 @@ export async function followRollout(
   const { client, clock } = session;
   const continuation = `the rollout of ${first.name} continues in the background`;
   const hint = `follow it with flotillactl rollout status --wait, or revert it with flotillactl rollout cancel ${first.name}`;
+  const checks = createCheckReporter(client);
   const printed = new Set<string>();
   try {
     return await follow<RolloutView>(clock, { pauseMs: POLL_MS, timeoutMs }, async () => {
@@ -58,6 +60,7 @@ export async function followRollout(
         print(line);
       }
       if (!isInProgress(rollout)) return { result: rollout };
+      checks.watch(rollout.steps.find(({ status }) => status === "verifying")?.units ?? []);
       const activity = describeActivity(rollout);
       const onTimeout = (): never => {
         throw new FlotillaError(
@@ -73,6 +76,8 @@ export async function followRollout(
   } catch (error) {
     if (!(error instanceof FlotillaError) || error.code !== "interrupted") throw error;
     throw new ExplainedInterruption(continuation, hint);
+  } finally {
+    checks.watch([]);
   }
 }
 

@@ -1,0 +1,86 @@
+// conmon stores a long line as several entries of 8 KiB, and journald as several of LineMax=.
+
+import type { LogLine } from "./contract.ts";
+
+/** A line, or a part of one. A split may be within a character, so the text is not decoded yet. */
+export interface Fragment extends Omit<LogLine, "message"> {
+  readonly bytes: Buffer;
+  /** Identifies the output of one process or container. */
+  readonly stream: string;
+  /** The line continues in the next entry of its stream. */
+  readonly isPartial: boolean;
+}
+
+/** Beyond these limits a line is shown in pieces. Escaped as JSON, a piece stays below the limit of `createLineSplitter`. */
+const HELD_BYTES_MAX = 2 ** 19;
+const HELD_LINES_MAX = 1_000;
+const HELD_US_MAX = 5_000_000;
+
+export interface Joiner {
+  /** Returns the lines that are complete now. */
+  add(fragment: Fragment): LogLine[];
+  /** Returns the remaining lines as they are. */
+  flush(): LogLine[];
+}
+
+const join = (first: Fragment, second: Fragment): Fragment => ({
+  ...second,
+  bytes: Buffer.concat([first.bytes, second.bytes]),
+});
+
+/** A joined line has the position of its last part. With `isReversed`, the newest fragment comes first. */
+export function createJoiner(isReversed: boolean): Joiner {
+  const held: { fragment: Fragment }[] = [];
+  /** The line of each stream that may still grow. */
+  const open = new Map<string, { fragment: Fragment }>();
+  let heldBytes = 0;
+
+  function hold(fragment: Fragment): void {
+    const earlier = open.get(fragment.stream);
+    heldBytes += fragment.bytes.length;
+    if (earlier && isReversed && fragment.isPartial) {
+      earlier.fragment = join(fragment, earlier.fragment);
+      return;
+    }
+    const line = { fragment };
+    if (earlier && !isReversed) {
+      line.fragment = join(earlier.fragment, fragment);
+      const index = held.indexOf(earlier);
+      held.splice(index, 1);
+      // A reader that resumed from one of these would miss the beginning of the line.
+      for (const between of held.slice(index)) between.fragment = { ...between.fragment, cursor: undefined };
+    }
+    held.push(line);
+    // In reverse, only the preceding entry tells whether a line is complete.
+    if (isReversed || fragment.isPartial) open.set(fragment.stream, line);
+    else open.delete(fragment.stream);
+  }
+
+  function release(mayWait: (fragment: Fragment) => boolean): LogLine[] {
+    const lines: LogLine[] = [];
+    for (let first = held[0]; first; first = held[0]) {
+      const { unit, timeUs, cursor, bytes, stream } = first.fragment;
+      if (open.get(stream) === first) {
+        if (mayWait(first.fragment)) break;
+        open.delete(stream);
+      }
+      held.shift();
+      heldBytes -= bytes.length;
+      lines.push({ unit, timeUs, message: bytes.toString().replace(/\r?\n$/, ""), cursor });
+    }
+    return lines;
+  }
+
+  return {
+    add: (fragment) => {
+      hold(fragment);
+      return release(
+        ({ timeUs }) =>
+          heldBytes < HELD_BYTES_MAX &&
+          held.length < HELD_LINES_MAX &&
+          Math.abs(fragment.timeUs - timeUs) < HELD_US_MAX,
+      );
+    },
+    flush: () => release(() => false),
+  };
+}

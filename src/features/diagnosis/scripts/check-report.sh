@@ -1,0 +1,11 @@
+# shellcheck shell=sh
+
+# report_check COMMAND... prints the end of the command's output, and then its exit status on a line of its own.
+report_check() {
+  # sshd runs at a raised priority for the sake of the lease.
+  renice -n 0 -p $$ >/dev/null || :
+  {
+    "$@" 2>&1 </dev/null
+    printf '\n%s' $?
+  } | tail -c 2000
+}
