@@ -1,0 +1,106 @@
+import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { copyFileSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { createInterface } from "node:readline";
+import { fileURLToPath } from "node:url";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { buildClient, runClient } from "../cli/flotillactl.ts";
+import { skipFileIf } from "../needs.ts";
+import { latest } from "./release.ts";
+
+// The client and the leader of the latest release, built from git, and those of this version answer the same read-only commands about
+// the recorded cluster. A difference would break a script.
+
+const root = fileURLToPath(new URL("../..", import.meta.url));
+const source = spawnSync("git", ["archive", latest.commit], { cwd: root, maxBuffer: 2 ** 27 });
+skipFileIf(source.status === 0 ? undefined : `the git history lacks commit ${latest.commit}`);
+
+const SERVER = "test/released/serve-snapshot.ts";
+const release = mkdtempSync(`${tmpdir()}/flotilla-release-`);
+process.once("exit", () => rmSync(release, { recursive: true }));
+execFileSync("tar", ["-x", "-C", release], { input: source.stdout });
+symlinkSync(`${root}node_modules`, `${release}/node_modules`);
+copyFileSync(root + SERVER, `${release}/${SERVER}`);
+execFileSync(process.execPath, ["src/build/bundle.mjs"], { cwd: release });
+
+async function serve(cwd: string): Promise<string> {
+  const args = ["--import", "tsx", SERVER, latest.path("snapshot")];
+  const server = spawn(process.execPath, args, { cwd, stdio: ["pipe", "pipe", "inherit"] });
+  test.after(() => void server.stdin.end());
+  for await (const socket of createInterface(server.stdout)) return `unix://${socket}`;
+  throw new Error(`the leader in ${cwd} did not start`);
+}
+const [formerLeader, leader] = await Promise.all([serve(release), serve(root)]);
+const client = await buildClient();
+test.after(() => client.remove());
+
+async function runBoth(line: string): Promise<[former: string, now: string]> {
+  const [former, now] = await Promise.all([
+    runClient(`${release}/bin/flotillactl`, line.split(" "), { endpoint: formerLeader }),
+    runClient(client.file, line.split(" "), { endpoint: leader }),
+  ]);
+  assert.is(now.exitCode, former.exitCode, now.stderr);
+  assert.is(former.stdout === "", line.endsWith("absent"), former.stderr);
+  return [former.stdout, now.stdout];
+}
+
+/** Without the ages, which depend on the time of the run, and without the order of rows. */
+const rowsOf = (text: string): string[] =>
+  text
+    .replace(/\d[\d.]* ?(ms|s|min|m|h|d)\b( \d+ ?(s|min|m|h)\b)?/g, "SPAN")
+    .split("\n")
+    .map((row) => row.split(/\s+/).join(" "))
+    .sort();
+
+function keysOf(value: unknown, at = ""): string[] {
+  if (value === null) return [];
+  if (typeof value !== "object") return [`${at}: ${typeof value}`];
+  if (Array.isArray(value)) return value.flatMap((item) => keysOf(item, `${at}[]`));
+  return Object.entries(value).flatMap(([key, item]) => [`${at}.${key}`, ...keysOf(item, `${at}.${key}`)]);
+}
+const documentsIn = (text: string): unknown[] => text.split(/^(?=[{[])/m).map((one) => JSON.parse(one));
+
+const tables = [
+  ...["list-machines", "list-units", "list-unit-files", "list-volumes", "data list", "token list", "ps"],
+  ...["list-units shop", "list-unit-files edge", "history shop", "history --contents shop", "ps shop"],
+  "logs --tail 100 shop",
+];
+const withoutJson = [
+  ...["list-units shop.service --no-legend --fields active", "cat shop", "status shop", "status diary"],
+  ...["list-units absent", "status absent"],
+];
+/** Their sentences may change. */
+const reports = [
+  "cluster status --check",
+  "ready",
+  "why shop",
+  "why tight",
+  "events",
+  "lease",
+  "member list",
+];
+
+for (const line of [...tables, ...withoutJson])
+  test(`${line} has the status and the rows of ${latest.version}`, async () => {
+    const [former, now] = await runBoth(line);
+    assert.equal(rowsOf(now), rowsOf(former));
+  });
+
+for (const line of [...tables, ...reports])
+  test(`${line} --json has the status and the keys of ${latest.version}`, async () => {
+    const [former, now] = (await runBoth(`${line} --json`)).map(documentsIn);
+    const keys = new Set(keysOf(now));
+    assert.equal(
+      [...new Set(keysOf(former))].filter((key) => !keys.has(key)),
+      [],
+    );
+    if (tables.includes(line)) assert.is(now.flat().length, former.flat().length);
+  });
+
+test("a project has one state and one machine, as in 0.7.0", async () => {
+  const [, now] = await runBoth("list-units shop --no-legend --fields active,machine-name");
+  assert.match(now, /^active\s+m\d\n$/);
+});
+
+test.run();
