@@ -135,6 +135,16 @@ testUnless(missing("/usr/lib/openssh/sftp-server"))(
   },
 );
 
+testUnless(missing("/usr/lib/openssh/sftp-server"))("a paced upload reports its progress", () => {
+  shell(`mkdir -p bin; ln -sf /usr/lib/openssh/sftp-server ssh; echo 1 >lock.clean
+    printf '#!/bin/sh\necho "$*" >>${root}/reports\n' | tee bin/ssh >bin/systemd-notify
+    echo 'exec ${root}/ssh' >>bin/ssh; chmod +x bin/*; head -c 8M /dev/urandom >data/large`);
+  const settings = 'PATH=$PWD/bin:$PATH BACKUP_COPY=1 BACKUP_HOST=standby BACKUP_RESTIC="$1"';
+  const run = `${settings} BACKUP_NOTIFY=socket BACKUP_RATE=1000000 setsid -w sh -ec "$2" sh save`;
+  shell(`${run}; rm data/large`, resticThroughLogin("key"), saver);
+  assert.match(shell("cat reports"), /ServerAliveCountMax=15 .*copied [2-7]\d{6} bytes EXTEND_TIMEOUT/s);
+});
+
 test("a torn cache does not fail the backups after a reboot", () => {
   save("second");
   shell("rm lock*; find cache -type f -exec truncate -s 0 {} +");

@@ -385,4 +385,14 @@ test("a start with its data in place does not wait for a transfer", () => {
   expectReplicated();
 });
 
+test("a paced transfer reports its progress, and extends its timeout", () => {
+  writeFileSync(`${root}/systemd-notify`, `#!/bin/sh\necho "$*" >>"$NOTIFY_SOCKET"`, { mode: 0o755 });
+  change(write("uploads", 8));
+  // Only the sender is in the session of the run.
+  host("sed -i 's/exec env/exec setsid -w env/' ssh");
+  on("home", `BACKUP_NOTIFY=${root}/reports BACKUP_RATE=1000000 setsid -w btrfs-copy.sh save`);
+  assert.match(String(host("cat reports")), /copied \d{7} bytes EXTEND_TIMEOUT_USEC=/);
+  expectReplicated();
+});
+
 test.run();

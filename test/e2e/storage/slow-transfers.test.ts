@@ -33,7 +33,7 @@ async function copiedBytes(method) {
 
 await shell(
   home,
-  `cd /etc/systemd/system; mkdir flotilla-backup@.service.d
+  `cd /usr/lib/systemd/system; mkdir flotilla-backup@.service.d
   printf '[Service]\nTimeoutStartSec=${TIMEOUT_S}\n' >flotilla-backup@.service.d/timeout.conf
   for name in ${methods.join(" ")}; do mkdir /srv/$name; head -c ${MEGABYTES}MB /dev/urandom >/srv/$name/file; done`,
 );

@@ -173,6 +173,7 @@ export async function closeSite({ rig, database, traffic, alerts }: Site) {
 const clusterFile = ({ machines, keyFile }: Rig, { hasPool, hasNeighbours }: Setup, ttlS: number) => [
   'name = "soak"',
   'pool_interval = "10s"',
+  'transfer_rate = "1000Mbit"',
   ...(hasPool ? [hasNeighbours ? SMALL_POOL_SETTING : POOL_SETTING] : []),
   `ssh.identity = "${keyFile}"`,
   formatLease({ ...standardLease, ttlMs: ttlS * 1000 }).trimEnd(),

@@ -54,13 +54,22 @@ await_start() { # STAY
   while [[ -n $units && $(systemctl list-jobs --no-legend -- $units) = *" start "* ]] && ((SECONDS < deadline)); do sleep 1; done
 }
 
-# pace BYTES_PER_SECOND copies its input. Each burst is short, so that other traffic does not queue behind it for long.
+# pace BYTES_PER_SECOND copies its input in short bursts, so that other traffic does not queue behind them for long. A burst has one
+# block for each hundredth of a second since the last began, so a slow processor does not lower the rate.
 pace() {
-  local report=16+0
-  while [[ $report = 16+0* ]]; do
-    sleep 0.1 >/dev/null &
-    { report=$(dd bs=$(($1 / 160)) count=16 iflag=fullblock 2>&1 >&3); } 3>&1 || return
-    wait $!
+  local now last blocks report
+  read -r last _ </proc/uptime
+  while :; do
+    read -r now _ </proc/uptime
+    blocks=$((10#${now/./} - 10#${last/./}))
+    if ((blocks < 5)); then
+      sleep 0.05
+      continue
+    fi
+    ((blocks <= 100)) || blocks=100
+    last=$now
+    { report=$(dd bs=$(($1 / 100)) count=$blocks iflag=fullblock 2>&1 >&3); } 3>&1 || return
+    [[ $report = "$blocks+0 "* ]] || return 0
   done
 }
 
