@@ -53,4 +53,20 @@ test("mariadbd is found where RHEL has it", () => {
   assert.ok(stdout.trim().split(":").includes("/usr/libexec"));
 });
 
+test("MariaDB's start names the AppArmor rule that it lacks", () => {
+  const program = programText("mariadb-start").replace(
+    /\/sys\/kernel\/security\/apparmor|\/etc\/apparmor.d\/local/g,
+    directory,
+  );
+  const startWith = (mode: string, rules = "") => {
+    writeFileSync(join(directory, "profiles"), `mariadbd (${mode})\n`);
+    writeFileSync(join(directory, "mariadbd"), rules);
+    const script = program.replace(/.*$/, 'create() { :; }; prepare "$1"');
+    return spawnSync("sh", ["-ec", script, "sh", `${directory}/db`], { encoding: "utf8" }).stderr;
+  };
+  const [, rule] = /add the line '(.*)' to/.exec(startWith("enforce"));
+  assert.match(rule, '/db/{,**}" rwk,');
+  assert.equal([startWith("enforce", rule), startWith("complain")], ["", ""]);
+});
+
 test.run();

@@ -28,7 +28,7 @@ export const dataKinds: ReadonlyMap<string, DataKind> = new Map(
       isInternal: true,
       hasPointInTimeRecovery: true,
     },
-    mariadb: { scripts: ["ownership", "kinds/mariadb"], needsRunningService: true },
+    mariadb: { scripts: ["ownership", "mariadb-apparmor", "kinds/mariadb"], needsRunningService: true },
     freeze: { scripts: ["kinds/freeze"], sameFormAs: "files" },
   }),
 );

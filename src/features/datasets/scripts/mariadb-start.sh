@@ -4,6 +4,7 @@
 prepare() {
   mkdir -p "$1"
   enter "$1"
+  mariadb_check_profile "$PWD"
   shift
   if [ -d data/mysql ]; then adopt; else create "$@"; fi
 }
@@ -33,6 +34,8 @@ create() {
   output=$(confined mysql mariadb-install-db --no-defaults --datadir="$PWD/data.new" --skip-test-db --skip-name-resolve \
     --auth-root-authentication-method=socket --auth-root-socket-user=mysql "$@" 2>&1) || {
     printf '%s\n' "$output" >&2
+    # Again, because the client shows only the last lines.
+    mariadb_check_profile "$PWD"
     fail mariadb-install "cannot create the database; see the error above"
   }
   # A FUSE file system, such as Gluster, does not pass on the syncfs of durable_rename.

@@ -38,7 +38,7 @@ export const programs = new Map(
     mount: ["marker", "layout", "progress", "mount"],
     "restore-dump": [...restic, "ownership", "restore-dump"],
     "postgresql-start": ["ownership", "postgresql-start"],
-    "mariadb-start": ["ownership", "mariadb-start"],
+    "mariadb-start": ["ownership", "mariadb-apparmor", "mariadb-start"],
     replica: ["replica"],
     "replica-check": ["restic", "replica", "replica-check"],
     request: ["request"],

@@ -41,6 +41,7 @@ mariadb_run() {
 # mariadb_restore ROOT
 mariadb_restore() {
   hand_over mysql: "$1"
+  mariadb_check_profile "$PWD"
   mariadb_as mysql mariadb-install-db --auth-root-socket-user=mysql --datadir="$PWD/data" --skip-test-db >/dev/null
   mariadb_run '<dump.sql'
 }
