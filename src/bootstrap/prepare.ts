@@ -25,6 +25,7 @@ import {
   unpack,
 } from "./run-steps.ts";
 import type { Site } from "./survey.ts";
+import { readUserIds, warnOfDifferingUids } from "./user-ids.ts";
 
 // Runs the steps on the machines that do not concern Raft: packages, pools, files, releases and SSH keys.
 
@@ -34,13 +35,16 @@ const versionChecks = { "restic version": judgeRestic, "podman --version": judge
 
 /** Installs the packages of cluster.toml that a machine lacks. Their services are left disabled. */
 export async function installPackages(run: Run, sites: readonly Site[]): Promise<void> {
-  await forEachMachine(run, sites, async (site) => {
+  const users = await forEachMachine(run, sites, async (site) => {
+    const before = await readUserIds(site.connection);
     await installMissing(run, site, [...new Set([...run.file.packages, ...site.machine.packages])]);
     for (const [command, judge] of Object.entries(versionChecks)) {
       const outdated = judge((await runAsRoot(site.connection, ["sh", "-c", command])).stdout);
       if (outdated) run.report.warn(site.machine.name, outdated);
     }
+    return { name: site.machine.name, before, after: await readUserIds(site.connection) };
   });
+  warnOfDifferingUids(run.report, users);
 }
 
 /** Rejects with "packages-failed". */

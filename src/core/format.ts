@@ -72,6 +72,7 @@ export const introducedIn = {
   "shortened-delay": 14,
   "transfer-rate": 14,
   "snapshot-deletions": 14,
+  "data-owners": 14,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

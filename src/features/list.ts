@@ -11,6 +11,7 @@ import { escapes } from "./escapes/feature.ts";
 import { health } from "./health/feature.ts";
 import { incidents } from "./incidents/feature.ts";
 import { maintenance } from "./maintenance/feature.ts";
+import { owners } from "./owners/feature.ts";
 import { proxy } from "./proxy/feature.ts";
 import { readiness } from "./readiness/feature.ts";
 import { repairs } from "./repairs/feature.ts";
@@ -27,6 +28,7 @@ export const features: readonly Feature[] = [
   syncVolumes,
   artifacts,
   containers,
+  owners,
   replicaSets,
   escapes,
   rollouts,
@@ -95,6 +97,7 @@ export const order: Order = {
     "applies",
     "repairs",
     "pools",
+    "owners",
     "readiness",
     "standbyCandidates",
   ],

@@ -176,6 +176,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     flushReplica: (path) => act(`flush ${path}`, () => {}),
     setReplicaAside: (path) => act(`set aside ${path}`, () => {}),
     findEscapes: async () => [],
+    readAccountIds: async () => [],
     measureData: async () => "",
     listData: async () => [],
     locateData: async (directory) => directory,

@@ -4,11 +4,12 @@ import { tmpdir } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { composeScript } from "../../../src/features/containers/scripts/compose.ts";
+import { ownerScript } from "../../../src/features/owners/scripts/hooks.ts";
 import { copyCommand } from "../../../src/features/repairs/scripts/copy.ts";
 import { missing, skipFileIf } from "../../needs.ts";
 import { rigAvailable } from "../../tools/rig/available.ts";
 
-// The scripts of cp and of Compose projects with real mounts. Each test has a mount namespace, so it leaves none behind.
+// The scripts of cp, of Compose projects and of owners with real mounts. Each test has a mount namespace, so it leaves none behind.
 
 skipFileIf(rigAvailable() ?? missing("mkfs.xfs", "mkfs.btrfs"));
 const top = realpathSync(mkdtempSync(`${tmpdir()}/flotilla-`));
@@ -22,6 +23,7 @@ const env = {
   ...process.env,
   TOP: top,
   RUNTIME_DIRECTORY: `${top}/run/web`,
+  OWNER: ownerScript,
   COPY: copyCommand()[2],
   COMPOSE: composeScript().replace(/"\$@"\n$/, (call) => standIns + call),
 };
@@ -59,6 +61,16 @@ for (const type of ["ext4", "xfs", "btrfs"]) {
       cut_power; cat disk/directories/own/file
       MEANWHILE= merge; cut_power; cat disk/directories/own/file`);
     assert.is(found, "new\n70\nnew\nnewer");
+  });
+
+  test(`${type} keeps a completed change of owners, which spares other users, links' targets and mounts`, () => {
+    const found =
+      onDisk(`mkdir -p disk/data/mounted; cd disk/data; touch former halfway other; ln -s "$TOP/release/file" link
+      chown -h 501:601 former link "$TOP/release/file"; chown 502:601 halfway; chown 70:0 other; cd "$TOP"; sync -f disk
+      mount --bind release disk/data/mounted
+      BACKUP_DIRECTORY=$TOP/disk/data sh -ec "$OWNER" sh map_owner daemon '' '501 502' '601 602'
+      umount disk/data/mounted; cut_power; cd disk/data; stat -c %u:%g former halfway link other "$TOP/release/file" | xargs`);
+    assert.is(found, "1:1 1:1 1:1 70:0 501:601");
   });
 }
 

@@ -13,6 +13,7 @@ import { isInPool } from "../../datasets/decisions/layout.ts";
 import { isRestored } from "../../datasets/decisions/spec.ts";
 import { derivedNames, poolDirectory } from "../../datasets/options/data.ts";
 import { readCommands } from "../../datasets/options/state-directories.ts";
+import { dataOwnerOf } from "../../owners/decisions.ts";
 
 /** Something that must exist on a machine before a service can start there. */
 interface StartNeed {
@@ -178,8 +179,8 @@ export function startCheckOf(view: View, name: string): StartCheck | undefined {
     setsOwner,
     hasData:
       required.some(({ mount }) => mount) ||
-      isRestored(view, name) ||
-      unit.flotilla.data?.volumeBytes !== undefined,
+      ((isRestored(view, name) || unit.flotilla.data?.volumeBytes !== undefined) &&
+        !dataOwnerOf(view, name)?.uids.length),
   };
 }
 

@@ -143,6 +143,7 @@ export async function connectSimulated(
       maintainFirewall: async () => undefined,
       readPlatform: async () => "linux/amd64",
       findEscapes: async () => [],
+      readAccountIds: async () => [],
       measureData: async () => "",
       listData: async () => [],
       locateData: async (directory) => directory,

@@ -1,0 +1,47 @@
+import { type ApplyContext, decision, done } from "../../core/cluster/command.ts";
+import type { StateHooks } from "../../core/cluster/hooks.ts";
+import type { Answer } from "../../core/cluster/state.ts";
+import { supports } from "../../core/format.ts";
+
+/** The User= and Group= of a service. Either may be empty. */
+export interface Account {
+  readonly user: string;
+  readonly group: string;
+}
+
+/** An account, with its IDs on the machines that the service has been placed on. A snapshot may have any of them. */
+export interface DataOwner extends Account {
+  readonly uids: readonly number[];
+  readonly gids: readonly number[];
+}
+
+declare module "../../core/cluster/state.ts" {
+  interface ClusterState {
+    /** By service. Like the data, an entry outlives its unit. */
+    readonly dataOwners: Map<string, DataOwner>;
+  }
+}
+
+function setOwner(
+  { state, changes }: ApplyContext,
+  { unit, owner }: { unit: string; owner: DataOwner },
+): Answer {
+  state.dataOwners.set(unit, owner);
+  changes.units.add(unit);
+  return done();
+}
+
+const commands = { "data-owner": decision(setOwner, { format: 14 }) };
+
+declare module "../../core/cluster/command.ts" {
+  interface Commands extends Readonly<typeof commands> {}
+}
+
+export const hooks: StateHooks = {
+  initial: () => ({ dataOwners: new Map() }),
+  commands,
+  // The services that already run must be looked at.
+  formatRaised: ({ state, changes }) => {
+    if (supports(state, "data-owners")) for (const unit of state.newestData.keys()) changes.units.add(unit);
+  },
+};
