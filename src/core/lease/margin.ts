@@ -23,6 +23,6 @@ export function worstRenewal(known: LateRenewal | undefined, next: LateRenewal):
   return known && isRelevant(known, ttlMs, atMs) && known.afterMs > afterMs ? known : next;
 }
 
-/** The leader disconnects a machine that is silent for a third of the TTL. */
+/** The leader suspects a machine that is silent for a third of the TTL. */
 export const suggestTtlMs = ({ afterMs }: LateRenewal): number =>
   Math.min(ttlMaxMs, Math.ceil((3 * afterMs) / 1000) * 1000);
