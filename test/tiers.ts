@@ -20,7 +20,8 @@ export const longFiles = inFolder("test", "tools/sim/cluster tools/fuzz/fuzz cor
 export const slowFiles = inFolder(
   "test",
   `cli/transcript core/leader/requests/large-submissions daemon/alone install page/browser template/parameters-stay-text
-  template/jinja-reference tools/demo/demo tools/help`,
+  template/jinja-reference tools/demo/demo tools/help
+  features/diagnosis/check-output released/commands`,
 );
 
 /** The beginnings of the paths of the client's tests, which also run on macOS. */
