@@ -10,7 +10,16 @@ const inFolder = (folder: string, names: string): string[] =>
 /** These take too much processor time for `npm test`. `just ci` and the hosted workflow run them. */
 export const costlyFiles = inFolder(
   "test",
-  `features/apply/commands/compose features/apply/commands/apply api/views/unit-cache bootstrap/run cli/shells compat/released-templates`,
+  `compat/earlier-rendering features/apply/commands/compose cli/project-names features/apply/commands/dry-run
+  features/apply/commands/compose-output features/repairs/commands/exec cli/releases
+  features/artifacts/transfers api/views/unit-cache cli/shells bootstrap/run
+  features/apply/commands/apply-guards features/apply/commands/build compat/released-templates
+  features/diagnosis/commands cli/inputs core/leader/failover/sidecars template/own-templates tools/soak/log
+  cli/overview features/containers/scripts/project-files cli/machine-names features/volumes/scripts/ebs
+  features/apply/commands/images cli/left-behind released/compose features/readiness/commands
+  compat/commands/backup-rendering template/backup template/caddy-traffic features/artifacts/commands
+  features/rollouts/unfinished-rollbacks features/apply/commands/admission core/raft/tls-transport
+  core/leader/large-group runner/run`,
 );
 
 /** Likewise, but these only compute, so `just ci` can run them at a low priority beside the rigs. */
