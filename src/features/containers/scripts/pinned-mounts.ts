@@ -5,8 +5,9 @@ import { composeScript } from "./compose.ts";
 
 /** Not in the unit's RuntimeDirectory=, which systemd deletes recursively. The scripts of `run` and `cp` also know this path. */
 const PINS = "/run/flotilla-mounts/%N";
-const START = /^ExecStart=.*/m;
-const WORD = /"(?:\\.|[^"\\])*"|\S+/g;
+const START = /^ExecStart=[^\n]*/m;
+/** Other spaces, such as the ideographic one, are letters to systemd and Quadlet. */
+const WORD = /"(?:\\.|[^"\\])*"|[^ \t]+/g;
 
 interface DataBind {
   /** The position of its word in ExecStart=. */

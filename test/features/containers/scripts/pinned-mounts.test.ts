@@ -40,4 +40,9 @@ test("other mounts, and those of an edited script, stay as they are", () => {
   assert.equal(installed(own, "-v ~/ab:/a", "edited"), [own]);
 });
 
+test("a Unicode space, which Quadlet does not quote, stays within its argument", () => {
+  const own = "-v ~/a:/a --env TITLE=a\u3000b\u00a0c image";
+  assert.equal(installed(own, ""), [own]);
+});
+
 test.run();
