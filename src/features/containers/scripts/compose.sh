@@ -275,7 +275,9 @@ merge() {
   fi <"$changes" >"$changes.files"
   open_stage "$2"
   (cd "$1" && find . -mindepth 1 -type d) | while IFS= read -r path; do
-    [ -e "$path" ] || [ -L "$path" ] || mkdir -p "$stage/$path"
+    # A container may have replaced a directory with a link or a file. Its subdirectories follow it in the list.
+    case $path in "${replaced:-}"/*) continue ;; esac
+    if [ -L "$path" ] || [ -f "$path" ]; then replaced=$path; elif [ ! -e "$path" ]; then mkdir -p "$stage/$path"; fi
   done
   tar -C "$1" -cf - --verbatim-files-from -T "$changes.files" --mode=u+w --owner=":${owner%:*}" --group=":${owner#*:}" |
     tar -xf - --numeric-owner --touch -C "$stage"

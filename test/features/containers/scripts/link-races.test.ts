@@ -55,4 +55,17 @@ test("a directory is not mounted through a link that an earlier release's contai
     );
 });
 
+test("a release leaves alone an unchanged directory that a container has replaced with a link", () => {
+  for (const target of ["/in/the/container", "$TOP/outside"]) {
+    reset();
+    const merge = () => call(999, "merge", `${top}/release`, shared, `${top}/dataset/record`);
+    assert.is(merge().status, 0);
+    shell(
+      `rm -r "$SHARED/sub"; ln -s "${target}" "$SHARED/sub"; echo second >release/page; mkdir -p release/subs/empty`,
+    );
+    assert.is(merge().stderr, "");
+    assert.is(shell('cat "$SHARED/page"; ls -A outside; ls "$SHARED/subs"'), "second\nempty\n");
+  }
+});
+
 test.run();
