@@ -30,7 +30,8 @@ export function followDeletions(context: LeaderContext): Part {
       return directory ? { unit, directory, pins, shortenedAt } : [];
     });
     if (datasets.length === 0) return;
-    const lines = (await link.measureData("histories", poolDirectory)).split("\n");
+    const directories = datasets.map(({ directory }) => directory);
+    const lines = (await link.measureData("histories", poolDirectory, ...directories)).split("\n");
     for (const { unit, directory, pins, shortenedAt } of datasets) {
       const [, seconds = 0, ...ids] =
         lines.find((line) => line.startsWith(`${directory} `))?.split(" ") ?? [];

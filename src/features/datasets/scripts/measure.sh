@@ -6,7 +6,7 @@
 #   measure.sh size DIRECTORY ROOM [OPTION...]   prints the bytes of the directory, or nothing if it fits or du is too slow
 #   measure.sh unarchived DIRECTORY              prints a WAL file that PostgreSQL fails to archive, or nothing
 #   measure.sh snapshots COPIES                  prints the names of the complete btrfs snapshots, oldest first
-#   measure.sh histories POOL                    prints for each dataset its directory, when its history was shortened, and its snapshots' IDs
+#   measure.sh histories POOL DIRECTORY...       prints for each dataset its directory, when its history was shortened, and its snapshots' IDs
 #   measure.sh progress UNIT                     prints the status that progress.sh has reported
 set -euo pipefail
 shopt -s nullglob
@@ -18,7 +18,9 @@ case $1 in
   histories)
     # A pool that is unmounted or unreadable must not pass for deleted snapshots.
     mountpoint "$2" >&2
-    find "$2" -maxdepth 2 -ignore_readdir_race -path '*.copies/*' -printf '%h\t%f\t%l\n' | awk -F'\t' '
+    parents=("$2")
+    for path in "${@:3}"; do [[ ${path%/*} = "$2" || ! -e ${path%/*} ]] || parents+=("${path%/*}"); done
+    find -H "${parents[@]}" -maxdepth 2 -ignore_readdir_race -path '*.copies/*' -printf '%h\t%f\t%l\n' | awk -F'\t' '
       $2 == ".shortened" { shortened[$1] = $3 }
       { split($2, fields, "_"); ids[$1] = ids[$1] " " fields[5] }
       END { for (path in ids) print substr(path, 1, length(path) - length(".copies")), (path in shortened ? shortened[path] : 0) ids[path] }'

@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -15,28 +15,29 @@ const root = mkdtempSync(`${tmpdir()}/deletions-`);
 test.after(() => rmSync(root, { recursive: true }));
 
 /** The snapshot of a release is on m1 and m2. measure.sh reads their pools, which are directories of this host. */
-async function released() {
-  const db = await database({ directory, environment: "BACKUP_COPY= BACKUP_SCRIPT=x" });
+async function released(name = unit) {
+  const db = await database({
+    directory: `/var/lib/flotilla-pool/${name}`,
+    environment: "BACKUP_COPY= BACKUP_SCRIPT=x",
+  });
   const disks = mkdtempSync(`${root}/`);
-  const copies = (id) => `${disks}/${id}/${unit}.copies`;
+  const copies = (id) => `${disks}/${id}/${name}.copies`;
   const pool = { state: "mounted", sizeBytes: 1000, freeBytes: 400, isMounted: true };
   for (const id of ["m1", "m2"]) {
     mkdirSync(`${copies(id)}/1_1_1_${time}_abcd_m1`, { recursive: true });
     db.machines[id].link.inspectPool = async () => pool;
-    db.machines[id].link.measureData = async (what, path) => {
+    db.machines[id].link.measureData = async (what, path, ...others) => {
       if (what !== "histories") return "";
       const input = `mountpoint() { ${pool.isMounted}; }\n${shellScript("features/datasets/scripts/measure.sh")}`;
-      return String(execFileSync("bash", ["-s", what, `${disks}/${id}`], { input })).replace(
-        `${disks}/${id}`,
-        path,
-      );
+      const paths = [path, ...others].map((one) => one.replace(path, `${disks}/${id}`));
+      return String(execFileSync("bash", ["-s", what, ...paths], { input })).replace(`${disks}/${id}`, path);
     };
   }
   const snapshot = { id: "abcd", time, by: saver, machines: ["m2", "m1"] };
   const datasets = [{ service: unit, snapshot, units: [unit], isKept: false }];
   await db.leader.propose({ kind: "restore-points", datasets });
   await db.pass(90_000);
-  return { ...db, copies, pool };
+  return { ...db, copies, pool, disks };
 }
 
 test("a restore point is offered until its last copy is known to be gone", async () => {
@@ -72,6 +73,14 @@ test("a release warns if a rewrite of the data would not fit", async () => {
   };
   assert.is(await warningFor(240), undefined);
   assert.match(await warningFor(260), "may delete the snapshot");
+});
+
+test("a restore point stays if its dataset is deeper in the pool, or the pool is a link", async () => {
+  const { leader, disks, pass } = await released("own/data");
+  renameSync(`${disks}/m2`, `${disks}/disk`);
+  symlinkSync("disk", `${disks}/m2`);
+  await pass(30_000);
+  assert.equal(planDataRollback(leader.view, unit, undefined).snapshots[0].machines, ["m2", "m1"]);
 });
 
 test.run();
