@@ -79,6 +79,9 @@ test("only a certain failure of a running unit is refused", async () => {
     "prepared.service": `${service}ExecStartPre=/bin/install\n`,
     "ordered.service": `${service}[Unit]\nWants=install.service\n`,
     "skipped.service": `${service}[Unit]\nConditionPathExists=/bin/app\n`,
+    "preceded.service": service,
+    "setup.service":
+      "[Unit]\nBefore=preceded.service\n[Service]\nExecStart=/bin/install\n[X-Fleet]\nGlobal=yes\n",
     "failed.service": service,
   };
   await cluster.start({ ...doubtful, [unit]: service });

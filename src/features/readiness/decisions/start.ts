@@ -190,12 +190,17 @@ export const withoutDeliveries = (check: StartCheck): StartCheck => ({
   needs: check.needs.filter(({ name }) => !isBelow(name, artifactDirectory)),
 });
 
+/** Whether another unit names this one in Before=, and so may supply what it needs. */
+const isPreceded = ({ state, catalog }: View, name: string): boolean =>
+  [...state.units.keys()].some((other) => catalog.get(other)?.order.before.includes(name) && !isPart(other));
+
 /** Only the needs whose absence justifies a refusal. Undefined if there is none. */
 export function certainCheckOf(view: View, name: string): StartCheck | undefined {
   const check = startCheckOf(view, name);
   if (!check) return undefined;
   const needs = withoutDeliveries(check).needs.filter(
-    ({ isCertain, uncheckable }) => isCertain && !uncheckable,
+    ({ kind, isCertain, uncheckable }) =>
+      isCertain && !uncheckable && (kind === "storage" || !isPreceded(view, name)),
   );
   // A service may be able to work with data of another uid.
   return needs.length > 0 ? { ...check, needs, hasData: false } : undefined;
