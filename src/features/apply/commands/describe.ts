@@ -8,7 +8,7 @@ import { projectsAmong, servicesAmong } from "../../containers/options/compose.t
 import { isQuadlet } from "../../containers/options.ts";
 import type { Change, Plan } from "./plan.ts";
 import { needsVerification } from "./stages.ts";
-import { inheritedBy, parseKnown } from "./succession.ts";
+import { abandonedData, inheritedBy, parseKnown } from "./succession.ts";
 
 type Call = (machine: NonNullable<UnitView["machine"]>) => string;
 
@@ -21,11 +21,13 @@ export function describePlan(plan: Plan, call: Call): string[] {
   ]);
   const holders = inheritedBy(plan);
   const removed = plan.removed.map((unit) => {
+    const abandoned = holders.has(unit) ? abandonedData(plan, unit) : [];
     const told = [
       unit.machine ? `will be stopped on ${call(unit.machine)}` : [],
       holders.has(unit)
         ? `is removed first, because ${holders.get(unit)} takes over`
         : (lossOf(unit, []) ?? []),
+      abandoned.length > 0 ? `no unit gets its data in ${abandoned.join(", ")}` : [],
     ].flat();
     return [`removed  ${unit.name}`, ...(told.length > 0 ? [told.join("; ")] : [])].join(": ");
   });

@@ -45,6 +45,12 @@ export function inherits({ local, known }: Pick<Change, "local" | "known">, old:
   return possessionsOf(old).some((one) => has(local.unit, one) && !(known && has(parseKnown(known), one)));
 }
 
+/** The data directories of a removed unit that no new or changed unit has. */
+export function abandonedData({ changes }: Succession, old: UnitView): readonly string[] {
+  const taken = changes.flatMap(({ local }) => local.unit.flotilla.data?.directories ?? []);
+  return parseKnown(old).flotilla.data?.directories.filter((path) => !taken.includes(path)) ?? [];
+}
+
 /** The generated units and the data directories of a service. */
 const possessionsOf = (unit: Unit): readonly string[] =>
   unit.type === "service" && !unit.isTemplate

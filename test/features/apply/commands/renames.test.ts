@@ -121,4 +121,18 @@ test("a second directory is not told to prune the first", async ({ write, run })
   assert.match(await run(7, "apply b --prune --dry-run"), /Warning: .*the project shop.*owns/);
 });
 
+test("the plan says so if a successor gets the address without the data", async ({ write, remove, run }) => {
+  const filesOf = (name) => ({
+    [`d/${name}.service`]: `${service}[X-Flotilla]\nAddress=192.0.2.77/24\nData=/var/lib/${name}\nDataStandby=yes\n`,
+  });
+  write(filesOf("former"));
+  await run(0, "apply d");
+  remove("d");
+  write(filesOf("latter"));
+  assert.match(
+    await run(7, "apply d --prune --dry-run"),
+    "takes over; no unit gets its data in /var/lib/former",
+  );
+});
+
 test.run();
