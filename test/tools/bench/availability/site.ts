@@ -124,7 +124,6 @@ TCPCongestionControlAlgorithm=cubic`,
   await machine.exec("networkctl", "reload");
   await machine.exec("systemctl", "enable", "--now", "control");
   await machine.sync();
-  machine.link.prepare();
 }
 
 async function bootMachines(names: readonly ServiceName[], say: Bed["say"]): Promise<Rig> {
@@ -149,7 +148,12 @@ export async function openSite({ say, scenario }: Bed, names: readonly ServiceNa
   await flotillactl("bootstrap", "cluster.toml", "--yes");
   const { ttlMs } = JSON.parse(await flotillactl("lease", "--json"));
   say(`${(await flotillactl("--version")).trim()}, with a lease of ${ttlMs} ms`);
-  const protocols = await Promise.all(names.map((name) => deployments[name](operator)));
+  const protocols: Protocol[] = [];
+  for (const name of names) {
+    say(`deploying ${name}`);
+    protocols.push(await deployments[name](operator));
+  }
+  for (const { link } of rig.machines) link.prepare();
   const services = new Map(names.map((name, index) => [name, startWriter(addresses, protocols[index])]));
   const controls = new Map(
     rig.machines.map((machine) => [machine, startWriter([machine.address], redis(ports.control))]),
