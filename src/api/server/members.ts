@@ -27,21 +27,22 @@ export function apiOf(address: string): MemberCall["to"] {
 /** Finds how to call a member; undefined: it is this one, or not known. */
 export type FindMember = (member: string | undefined) => MemberCall | undefined;
 
+// The cluster's CA identifies members, not their addresses.
+const trust = { checkServerIdentity: () => undefined, minVersion: "TLSv1.3" } as const;
+
 /** All calls of members share their connections. */
 export function createMemberFinder(
   consensus: Pick<Consensus, "id" | "members">,
   credentials: Credentials | undefined,
 ): FindMember {
-  const agent = new https.Agent({ keepAlive: true });
+  // Node 24.24 reuses no connection whose checkServerIdentity comes only from the request.
+  const agent = new https.Agent({ keepAlive: true, ...trust });
   return (member) => {
     const address = consensus.members().find(({ id }) => id === member)?.address;
     if (!credentials || member === consensus.id || address === undefined) return undefined;
     return { to: apiOf(address), credentials, agent };
   };
 }
-
-// The cluster's CA identifies members, not their addresses.
-const trust = { checkServerIdentity: () => undefined, minVersion: "TLSv1.3" } as const;
 
 /** A request to pass on. Its body is read completely, so that it can be sent again. */
 interface Forwarding extends MemberCall {

@@ -10,6 +10,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { tokensAnswer } from "../../../src/api/contract/token.ts";
 import { createRate } from "../../../src/api/server/caller.ts";
+import { createMemberFinder } from "../../../src/api/server/members.ts";
 import { serveLoopback, serveTls } from "../../../src/daemon/serve.ts";
 import { createAuthority } from "../../core/raft/certificates.ts";
 import { type Asked, ask, served } from "../served.ts";
@@ -224,22 +225,26 @@ test("a certificate that is revoked opens nothing more, on connections that are 
   let isRevoked = false;
   const server = await serveTls({ host: "127.0.0.1", port: 0 }, own, 100, cluster.handle, () => isRevoked);
   const { port } = server.address() as AddressInfo;
-  const agent = new https.Agent({ keepAlive: true, maxSockets: 1 });
+  const members = () => [{ id: "m1", address: `127.0.0.1:${port - 1}` }];
+  const { agent } = createMemberFinder({ id: "m2", members }, member)("m1");
+  agent.maxSockets = 1;
   const { cert, key } = member;
+  let connections = 0;
+  server.on("connection", () => connections++);
   const statusOf = () =>
     new Promise((resolve, reject) => {
       const to = { host: "127.0.0.1", port, ca: own.ca, cert, key, checkServerIdentity: () => undefined };
       const request = https.get({ ...to, path: "/v1/tokens", agent }, (answer) => {
-        answer.resume().on("end", () => resolve([answer.statusCode, request.reusedSocket]));
+        answer.resume().on("end", () => resolve([answer.statusCode, connections]));
       });
       request.on("error", reject);
     });
-  assert.equal(await statusOf(), [200, false]);
+  assert.equal(await statusOf(), [200, 1]);
   isRevoked = true;
-  assert.equal(await statusOf(), [401, true]);
+  assert.equal(await statusOf(), [401, 1]);
   agent.destroy();
   server.closeAllConnections();
-  assert.equal(await statusOf(), [401, false]);
+  assert.equal(await statusOf(), [401, 2]);
   agent.destroy();
   server.close();
   await end();
