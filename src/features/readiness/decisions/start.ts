@@ -233,7 +233,7 @@ export function judgeStart(checks: readonly StartCheck[], target: Answers, sourc
         else if (!installed.includes(version)) obstacles.add(`PostgreSQL ${version} of ${unit} is missing`);
       } else if (need.kind === "storage") {
         if (there === "full") obstacles.add(storageFull);
-      } else if (there === "missing") {
+      } else if (there === "missing" || there === "dangling") {
         if (need.uncheckable) unchecked.add(`${subject}: ${need.uncheckable}`);
         else obstacles.add(`${subject} is missing`);
       } else if (need.kind === "user" && hasData && there !== undefined && there !== here) {
@@ -250,7 +250,8 @@ export function judgeStart(checks: readonly StartCheck[], target: Answers, sourc
 
 /** The obstacles for `certainCheckOf`, with their remedy. A full /run is none, because a restart needs no reload. */
 export function judgeCertainStart(check: StartCheck, answers: Answers) {
-  const relevant = new Map(check.needs.map(questionOf).map((one) => [one, answers?.get(one) ?? "unknown"]));
+  const questions = check.needs.map(questionOf).filter((one) => answers?.get(one) !== "dangling");
+  const relevant = new Map(questions.map((one) => [one, answers?.get(one) ?? "unknown"]));
   const { obstacles } = judgeStart([check], relevant, undefined);
   return {
     obstacles,

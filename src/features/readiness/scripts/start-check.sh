@@ -1,5 +1,5 @@
 #!/bin/bash
-# Reads lines of "KIND NAME". Prints each of them after "missing", or after "found", "full", a number or a list of versions.
+# Reads lines of "KIND NAME". Prints each of them after "missing" or "dangling", or after "found", "full", a number or a list of versions.
 # Leaves nothing changed.
 export LC_ALL=C
 # systemd looks for programs only here.
@@ -17,6 +17,19 @@ is_storage_full() {
   error=$(dd if=/dev/urandom of="$path/.flotilla-probe" bs=128K count=1 status=none 2>&1)
   rm -f -- "$path/.flotilla-probe"
   [[ $error == *"No space left"* ]]
+}
+
+# Whether a missing file is, or would be behind, a link without a target. The target may arrive with the service's data.
+is_dangling() {
+  local path paths=("$1")
+  [[ $1 == /* ]] || paths=(/usr/{local/,}{s,}bin/"$1")
+  for path in "${paths[@]}"; do
+    until [[ -e $path || ! $path ]]; do
+      [ -L "$path" ] && return 0
+      path=${path%/*}
+    done
+  done
+  return 1
 }
 
 while read -r kind name; do
@@ -52,5 +65,6 @@ while read -r kind name; do
       result=$((inodes > 0 && free_inodes < 16 ? 0 : blocks * size))
       ;;
   esac
+  [[ $result == missing && $kind == @(program|file) ]] && is_dangling "$name" && result=dangling
   printf '%s %s %s\n' "$result" "$kind" "$name"
 done
