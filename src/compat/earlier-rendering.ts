@@ -23,6 +23,13 @@ const STAMP = "\n# Rendered by Flotilla 0.9 or later\n";
 export const withStamp = (text: string, inCluster: string | undefined): string =>
   text === inCluster ? text : text.replace(/\n?$/, "\n") + STAMP;
 
+/** Other commands than `apply` add no such comment, but keep it. */
+export const withKeptStamp = (
+  { rendered, isOwnTemplate }: UnitArgument,
+  inCluster = "",
+): string | undefined =>
+  rendered && isOwnTemplate && inCluster.endsWith(STAMP) ? withStamp(rendered, inCluster) : rendered;
+
 /** Whether the cluster's text differs from the local text only because an earlier release rendered or shipped it. */
 export async function isEarlierRendering(
   { name, earlier }: UnitArgument,

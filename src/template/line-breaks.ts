@@ -21,16 +21,18 @@ export function renderKeepingLines(
   syntax: Syntax,
   render: (text: string) => string,
   warn: (message: string) => void,
+  isRelease8 = false,
 ): string {
-  const everywhere = withMarkers(text, syntax, true);
-  const outsideCaptures = withMarkers(text, syntax, false);
+  const everywhere = withMarkers(text, syntax, true, isRelease8);
+  const outsideCaptures = withMarkers(text, syntax, false, isRelease8);
   const output = render(outsideCaptures);
-  if (everywhere === outsideCaptures) return resolveMarkers(output, warn);
+  if (everywhere === outsideCaptures) return resolveMarkers(output, warn, isRelease8);
   // A template can quote, measure or compare the text of a macro, and markers must not change the result.
   const complete = render(everywhere);
   return resolveMarkers(
     complete.replace(markers, "") === output.replace(markers, "") ? complete : output,
     warn,
+    isRelease8,
   );
 }
 
@@ -46,16 +48,19 @@ export const renderJoiningLines: typeof renderKeepingLines = (text, syntax, rend
   // Jinja2 removes the line break after a comment too, so a comment needs no marker.
   const tokens = syntax.tokens.filter(({ type }) => type !== "comment");
   const separate = resolveMarkers(render(withMarkers(text, { ...syntax, tokens }, false)), () => {});
-  const key = linesOf(separate)
-    .filter((line) => !joined.has(line))
-    .map(keyOf)
-    .find(Boolean);
-  if (key) warn(`a tag joins ${key}= with another line, as in Ansible; put an empty line between them`);
+  const setting = linesOf(separate).find((line) => !joined.has(line) && keyOf(line));
+  if (setting) {
+    const [start = ""] = setting.split("\\");
+    const line = output.split("\n").findIndex((one) => one.replace(/\s/g, "").includes(start)) + 1;
+    warn(
+      `line ${line} of the unit: a tag joins ${keyOf(setting)}= with another line, as in Ansible; put an empty line between them`,
+    );
+  }
   return text.endsWith("\n") ? output.replace(/\n?$/, "\n") : output;
 };
 
 /** Adds tags that print markers. Line numbers and all other output stay the same. */
-function withMarkers(text: string, { tokens }: Syntax, isInCaptures: boolean): string {
+function withMarkers(text: string, { tokens }: Syntax, isInCaptures: boolean, isRelease8 = false): string {
   let result = "";
   let copied = 0;
   let captures = 0;
@@ -87,7 +92,7 @@ function withMarkers(text: string, { tokens }: Syntax, isInCaptures: boolean): s
     const isItem = isCapture || (/^(for|if|elif|else)$/.test(tag) && /^\s*\{\{/.test(rest));
     // The first line of a block that follows a backslash is meant to continue the setting.
     const isContinued = /^(for|if)$/.test(tag) && /\\\r?\n[ \t]*$/.test(tokens[opening - 1]?.value ?? "");
-    const marker = isItem || isContinued ? ITEM : BREAK;
+    const marker = isItem || (isContinued && !isRelease8) ? ITEM : BREAK;
     if (tag === "switch" || value === "+%}") continue;
     if (tag === "raw" || tag === "verbatim") {
       if (/^\r?\n/.test(rest)) insert(end + rest.indexOf("\n") + 1, marker);
@@ -102,7 +107,8 @@ function withMarkers(text: string, { tokens }: Syntax, isInCaptures: boolean): s
   return result + text.slice(copied);
 }
 
-function resolveMarkers(output: string, warn: (message: string) => void): string {
+function resolveMarkers(output: string, warn: (message: string) => void, isRelease8 = false): string {
+  const endsCommand = isRelease8 ? isOption : isServiceOption;
   const newline = output.includes("\r\n") ? "\r\n" : "\n";
   const pieces = output.split(markers);
   let rest = output.replace(markers, "");
@@ -122,9 +128,9 @@ function resolveMarkers(output: string, warn: (message: string) => void): string
     }
     if (piece.includes(BREAK) || piece.includes(ITEM)) {
       // After a backslash, it takes a second line break to end the setting.
-      while (needsBreak(position, rest, !piece.includes(BREAK))) append(newline);
+      while (needsBreak(position, rest, !piece.includes(BREAK), endsCommand)) append(newline);
       // `User=nobody` can also be an environment variable, or an argument of ssh.
-      if (needsBreak(position, rest, false))
+      if (needsBreak(position, rest, false, endsCommand))
         warn(
           `line ${result.split("\n").length} continues with a value that looks like a line of its own; put an empty line before the tag to separate them, or the value on the tag's line to join them`,
         );
@@ -136,7 +142,7 @@ function resolveMarkers(output: string, warn: (message: string) => void): string
     if (piece.includes(COMMENT) && position.continued !== "" && position.line.trim() === "") {
       // An empty line in place of the comment would cut the setting short.
       const { length } = /^\r?\n(?=[ \t]*\S)/.exec(rest)?.[0] ?? "";
-      if (!needsBreak(position, rest.slice(length), false)) skipped = length;
+      if (!needsBreak(position, rest.slice(length), false, endsCommand)) skipped = length;
     }
   }
   return result;
@@ -175,9 +181,10 @@ const serviceOptions = `X-.* Accept Backlog Delegate Environment(File)? Group Ni
   \\w+(Sec|Paths|Directories|Images|Signal|Accounting|FailureMode|NamespacePath|FilterPath) (Pass|Unset|SetLogin)Environment
   Allowed(CPUs|MemoryNodes) AmbientCapabilities AppArmorProfile BPFProgram BusName CapabilityBoundingSet Coredump\\w+ DefaultMemory\\w+
   Device(Allow|Policy) DisableControllers DynamicUser ExitType FailureAction FileDescriptor\\w+ GuessMainPID IPAddress(Allow|Deny)
-  IgnoreSIGPIPE (Keyring|Kill)Mode Listen(Stream|Datagram|FIFO) LockPersonality Log(ExtraFields|FilterPatterns|LevelMax|Namespace|RateLimitBurst)
+  IgnoreSIGPIPE (Keyring|Kill)Mode Listen(Stream|Datagram|FIFO|SequentialPacket|Netlink|Special|MessageQueue) LockPersonality Log(ExtraFields|FilterPatterns|LevelMax|Namespace|RateLimitBurst)
   Mount(APIVFS|Flags) NoNewPrivileges NonBlocking NotifyAccess OpenFile PAMName PIDFile PermissionsStartOnly ProcSubset RebootArgument
-  RemainAfterExit RemoveIPC SecureBits SendSIG\\w+ Socket(Bind\\w+|User|Group|Mode) SuccessExitStatus SupplementaryGroups TemporaryFileSystem`;
+  RemainAfterExit RemoveIPC SecureBits SendSIG\\w+ Socket(Bind\\w+|User|Group|Mode) SuccessExitStatus SupplementaryGroups TemporaryFileSystem
+  BindIPv6Only BindToDevice DirectoryMode FreeBind Pass(Credentials|Security|PacketInfo) RemoveOnStop ReusePort Symlinks What Where`;
 const serviceOption = new RegExp(`^(${serviceOptions.split(/\s+/).join("|")})$`);
 
 /** Arguments and environment variables can be in CamelCase too, so only one of systemd's options ends their continuation. */
@@ -190,12 +197,18 @@ const takesNoAssignments = (key: string): boolean =>
   );
 
 /** Whether `rest` must begin on a new line. */
-function needsBreak({ continued, line }: Position, rest: string, isItem: boolean): boolean {
+function needsBreak(
+  { continued, line }: Position,
+  rest: string,
+  isItem: boolean,
+  endsCommand: typeof isOption,
+): boolean {
   const blank = /^[ \t]*(\r?\n|$)/.exec(rest)?.[0];
   // An empty line ends a setting after a backslash, but not if it takes the place of the removed line break.
   if (blank !== undefined)
     return (
-      continues(line) && needsBreak(advance({ continued, line }, "\n"), rest.slice(blank.length), isItem)
+      continues(line) &&
+      needsBreak(advance({ continued, line }, "\n"), rest.slice(blank.length), isItem, endsCommand)
     );
   if (continues(line) || isSection(line)) return true;
   const key = keyOf(rest);
@@ -209,7 +222,7 @@ function needsBreak({ continued, line }: Position, rest: string, isItem: boolean
   if (line.trim() === "") {
     const next = rest.replace(/^([ \t]*[#;].*\r?\n)+/, "");
     const isIndented = (line + next).search(/\S/) > continued.search(/\S/);
-    const isNextOption = /^(Exec|Environment$)/.test(ownKey) ? isServiceOption : isOption;
+    const isNextOption = /^(Exec|Environment$)/.test(ownKey) ? endsCommand : isOption;
     return isSection(next) || (isNextOption(keyOf(next)) && !isIndented && !isItem);
   }
   if (isSection(rest) || isComment(rest)) return !isItem;

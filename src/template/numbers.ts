@@ -15,6 +15,7 @@ export const quoteInexactNumbers = (text: string): string =>
 /** The paths of the numbers in `value` that are strings in `quoted`. */
 export function inexactKeys(path: string, value: unknown, quoted: unknown): string[] {
   if (typeof value === "number") return typeof quoted === "string" ? [path] : [];
+  if (value instanceof Number) return quoted === `${value}.0` ? [] : [path];
   if (typeof value !== "object" || value === null) return [];
   return Object.entries(value).flatMap(([key, item]) =>
     inexactKeys(`${path}.${key}`, item, Object(quoted)[key]),
@@ -23,7 +24,8 @@ export function inexactKeys(path: string, value: unknown, quoted: unknown): stri
 
 /** Marks numbers such as 2.0 as floats, which a .j2 file prints with their fraction. */
 export function withWholeFloats(value: unknown, quoted: unknown): unknown {
-  if (typeof value === "number") return quoted === `${value}.0` ? Object(value) : value;
+  if (typeof value === "number")
+    return Number.isInteger(value) && String(quoted).includes(".") ? Object(value) : value;
   if (Array.isArray(value)) return value.map((item, index) => withWholeFloats(item, Object(quoted)[index]));
   if (!isTable(value)) return value;
   return Object.fromEntries(

@@ -54,8 +54,9 @@ export function inferValues(template: Template, settings: Settings, options: Opt
   for (const [name, variable] of variables)
     given.set(variable, settings[name]).set(variable.item, [settings[name]].flat()[0]);
   const values = Object.entries(settings).map(([name, input]) => {
-    const value = readUntyped(name, input, source);
-    const isFinal = value === null || (isJinjaFile(source) && options.typed.includes(name));
+    const isAsInAnsible = isJinjaFile(source) && options.typed.includes(name);
+    const value = readUntyped(name, input, source, isAsInAnsible);
+    const isFinal = value === null || isAsInAnsible;
     return [name, isFinal ? value : convert(value, variables.get(name), { ...options, name, source, given })];
   });
   return Object.fromEntries(values);

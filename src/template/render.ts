@@ -72,7 +72,7 @@ export function renderAsRelease8(template: Template, settings: Settings, release
     ? inferValues(template, settings, { typed: [], warn, isRelease8: true })
     : resolveParameters(parameters, settings, source);
   const render = (text: string): string => renderAsReleased(text, values, source, release);
-  const text = renderKeepingLines(template.text, parseSyntax(template.text, source), render, warn);
+  const text = renderKeepingLines(template.text, parseSyntax(template.text, source), render, warn, true);
   parseUnitFile(text, source);
   return text;
 }
@@ -99,7 +99,13 @@ export function renderText(text: string, values: Settings, template: Template, w
   const host = {
     isOptional: (name: string) => optional.includes(name),
     undefinedError: (name: string) => undefinedError(name, template),
-    onOutput: (output: string) => refuseContinuation(output, values),
+    onOutput: (output: string, line: number) => {
+      refuseContinuation(output, values);
+      if (printsLineBreak(output, values))
+        warn(
+          `line ${line}: a value is printed with its line break, which ends the setting; for a single line, write >- in YAML`,
+        );
+    },
     warn,
   };
   let runtime: Runtime | undefined;
@@ -115,7 +121,9 @@ export function renderText(text: string, values: Settings, template: Template, w
     const { code, message, hint } = error as FlotillaError;
     throw new FlotillaError(code === "template-variable-undefined" ? code : "template-render", message, {
       at: `${source}:${runtime?.line ?? 1}`,
-      hint,
+      hint: message.includes("call stack")
+        ? "check for a macro that always calls itself, or a list that contains itself"
+        : hint,
     });
   }
 }
@@ -128,6 +136,12 @@ function undefinedError(name: string, { isPlain }: Template): FlotillaError {
       : `declare it in the front matter as [parameters.${name}]`,
   });
 }
+
+const printsLineBreak = (output: string, values: Settings): boolean =>
+  /(?<!\\)\n(?![#;])/.test(output) &&
+  textsIn(values).some(
+    (text) => text.includes("\n") && text.split("\n").every((line) => output.includes(line.trim())),
+  );
 
 /** A parameter that is printed unquoted and ends in a backslash would continue the line, and swallow the next option. */
 function refuseContinuation(output: unknown, values: Settings): void {

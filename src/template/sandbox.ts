@@ -8,10 +8,12 @@ import { FlotillaError } from "../util/error.ts";
 const SIZE_MAX = 256 * 1024;
 /** For all loops of a template together. */
 const ITERATIONS_MAX = 100_000;
-const CPU_MS_MAX = 1_000;
+const CPU_MS_MAX = 3_000;
 
 const exceeded = (limit: string): FlotillaError =>
-  new FlotillaError("template-limit", `the template exceeds the limit of ${limit}`);
+  new FlotillaError("template-limit", `the template exceeds the limit of ${limit}`, {
+    hint: "use smaller loops and values, or pass the result as a value",
+  });
 
 /** Returns the value. @throws FlotillaError `template-limit` if it is too large */
 export function bounded<Value>(value: Value): Value {

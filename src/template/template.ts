@@ -162,16 +162,17 @@ export function textsIn(input: unknown): string[] {
   return Array.isArray(input) ? input.flatMap(textsIn) : [];
 }
 
-/** Accepts any value whose strings are single lines. @throws FlotillaError `template-parameter-invalid` */
-export function readUntyped(name: string, input: unknown, at: string): unknown {
+/** Accepts any value whose strings are single lines, unless `isMultiline`. @throws FlotillaError `template-parameter-invalid` */
+export function readUntyped(name: string, input: unknown, at: string, isMultiline = false): unknown {
+  if (isMultiline && typeof input === "string" && input.split("\n").every(isLine)) return input;
   if (typeof input === "string") return readValue(name, "string", input, at);
   if (input instanceof Date) return input.toISOString();
-  if (Array.isArray(input)) return input.map((item) => readUntyped(name, item, at));
+  if (Array.isArray(input)) return input.map((item) => readUntyped(name, item, at, isMultiline));
   if (!isTable(input)) return input;
   return Object.fromEntries(
     Object.entries(input).map(([key, item]) => [
       readUntyped(name, key, at),
-      readUntyped(`${name}.${key}`, item, at),
+      readUntyped(`${name}.${key}`, item, at, isMultiline),
     ]),
   );
 }
@@ -184,7 +185,7 @@ function readValue(name: string, type: string, input: unknown, at: string): unkn
       `${name} contains a line break or another control character`,
       {
         at,
-        hint: "specify a single line; for several lines, use a list and a loop",
+        hint: "specify a single line; for several lines, use a list and a loop; in YAML, >- joins lines",
       },
     );
   if (type === COMMAND) {

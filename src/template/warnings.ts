@@ -19,10 +19,15 @@ export function escapingWarnings(template: Template, settings: Settings, text: s
     .flatMap(([name, input]) =>
       textsIn(input).flatMap((given) =>
         assignments.flatMap((assignment) => {
+          const at = `line ${assignment.line} of the unit`;
+          if (
+            [quote(given), quoteExec(given)].some((one) => /^".*\s/.test(one) && isInQuotes(one, assignment))
+          )
+            return `${at}: the value of ${name} is quoted twice, so systemd will split it; remove the quotes around it`;
           const effect = reinterpretation(given, assignment);
           return effect === undefined || isInOtherValue(given, assignment, settings)
             ? []
-            : `systemd will ${effect} in the value of ${name} in ${assignment.key}=; use the filter ${filterFor(assignment.key, template)}, or safe if that is intended`;
+            : `${at}: systemd will ${effect} in the value of ${name} in ${assignment.key}=; ${remedyFor(given, assignment, template)}`;
         }),
       ),
     );
@@ -39,6 +44,23 @@ const isInOtherValue = (given: string, { value }: Assignment, settings: Settings
     .includes(given);
 
 const isCommand = (key: string): boolean => /^Exec(Start|Stop|Reload|Condition)/.test(key);
+
+/** Whether the text stands between double quotes that systemd interprets. */
+const isInQuotes = (text: string, { key, value }: Assignment): boolean =>
+  (isCommand(key) || key === "Environment") &&
+  value.includes(text) &&
+  splitWords(`${value.slice(0, value.indexOf(text))}"`, "drop") !== undefined;
+
+function remedyFor(given: string, assignment: Assignment, template: Template): string {
+  const { key, value } = assignment;
+  if (isCommand(key) && value === given && /\s/.test(given))
+    return "use the filter safe if that is intended, or else quoteExec on a list of the words";
+  const use = (filter: string): string => `use the filter ${filter}, or safe if that is intended`;
+  if (!isInQuotes(given, assignment)) return use(filterFor(key, template));
+  return use(
+    /["'\\$]/.test(given) ? `${filterFor(key, template)} in place of the quotes around it` : "percent",
+  );
+}
 
 function filterFor(key: string, { source }: Template): string {
   if (isCommand(key)) return "quoteExec";

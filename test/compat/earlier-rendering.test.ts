@@ -135,4 +135,19 @@ test("an empty line that cuts a continuation is a change, not a comment", async 
   assert.is.not(cluster.replica.state.units.get("a.service").generation, generation);
 });
 
+test("a continuation that 0.8.0 cut is repaired only on request", async ({ cluster, units, run, write }) => {
+  const head = "[Service]\nExecStart=/bin/a\nEnvironment=A=1 \\\n";
+  await cluster.start({ "a.service": `${head}\nUrls=b\n` });
+  write({ "d/a.service.njk": `${head}{% if true %}\nUrls=b\n{% endif %}\n` });
+  assert.match(await run(0, "apply d"), note);
+  assert.is(units.get("a.service").text, `${head}\nUrls=b\n`);
+  await run(0, "apply d --rerender");
+  const { text } = units.get("a.service");
+  assert.match(text, `${head}Urls=b\n`);
+  // The comment that apply has added is no difference.
+  assert.not.match(await run(0, "start d/a.service.njk"), "differ");
+  await run(0, "start --replace d/a.service.njk");
+  assert.is(units.get("a.service").text, text);
+});
+
 test.run();

@@ -71,7 +71,7 @@ test("what is wrong, and what to do", () => {
       { name: "a\nExecStart=/bin/sh" },
       "invalid",
       "name contains a line break or another control character",
-      "specify a single line; for several lines, use a list and a loop",
+      "specify a single line; for several lines, use a list and a loop; in YAML, >- joins lines",
     ],
     [
       { name: ["a", "b"] },

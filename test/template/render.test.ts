@@ -113,7 +113,7 @@ test("a runaway template is refused with its file and the limit", () => {
     ['{{ "x" | center(1000000000) }}', "256 KiB"],
     ['{{ "x".padEnd(1000000000) }}', "256 KiB"],
     ['{{ "x".repeat(99999).split("").join("y".repeat(99999)) }}', "256 KiB"],
-    ['{{ r/^(a+)+b/.test("a".repeat(99)) }}', "1 s of CPU time"],
+    ['{{ r/^(a+)+b/.test("a".repeat(99)) }}', "3 s of CPU time"],
   ])
     assert.match(refusal(body), new RegExp(`at d/x.service.njk.*exceeds the limit of ${limit}`), body);
 });

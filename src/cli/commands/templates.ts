@@ -18,7 +18,7 @@ import { readText } from "../units/local-unit.ts";
 
 const filterHelp = `
 Filters that keep systemd from reinterpreting a value, as in {{ password | quote }}:
-  quote              one word, for Environment= and lists of paths
+  quote              one word, for Environment= and lists of paths; in a .j2 file, one word for a shell
   quoteExec          one argument of ExecStart= and other commands
   environment        NAME=value, or a list of these, for Environment=
   percent            text that is not split into words, as in Description=

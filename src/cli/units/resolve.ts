@@ -1,6 +1,6 @@
 import type { Client } from "../../api/client/client.ts";
 import type { SubmitAnswer, SubmitRequest, UnitView } from "../../api/contract/unit.ts";
-import { newerRenderingNote, readAsEarlier } from "../../compat/earlier-rendering.ts";
+import { newerRenderingNote, readAsEarlier, withKeptStamp } from "../../compat/earlier-rendering.ts";
 import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";
 import { FlotillaError } from "../../util/error.ts";
 import type { UnitArgument } from "../arguments/unit-args.ts";
@@ -53,9 +53,9 @@ async function resolve(
   known: ReadonlyMap<string, KnownUnit>,
   isReplacing: boolean,
 ): Promise<Candidate | undefined> {
-  const { name, path, rendered } = argument;
+  const { name, path } = argument;
   const own = known.get(name);
-  const text = rendered ?? (await readText(path));
+  const text = withKeptStamp(argument, own?.text) ?? (await readText(path));
   if (own !== undefined && text === undefined) await expectFile(argument);
   const isOpen = own === undefined || isReplacing;
   const local =

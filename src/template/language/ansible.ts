@@ -12,27 +12,57 @@ import {
   isEqual,
   isTrue,
   itemsOf,
+  kindOf,
   pairsOf,
   refuse,
+  required,
   stringOf,
   tableOf,
 } from "./values.ts";
 
-/** Translates a regular expression of Python. */
-function patternOf(pattern: unknown, flags: string, ignoresCase: unknown, isMultiline: unknown): RegExp {
+/** Translates a regular expression of Python, which is to be applied to the text. */
+function patternOf(
+  text: string,
+  pattern: unknown,
+  mode: string,
+  ignoresCase: unknown,
+  isMultiline: unknown,
+): RegExp {
+  const [prefix = "", inline = ""] = /^\(\?([ims]+)\)/.exec(stringOf(pattern)) ?? [];
+  const flags = new Set(mode + inline + (isTrue(ignoresCase) ? "i" : "") + (isTrue(isMultiline) ? "m" : ""));
+  for (const [sequence] of stringOf(pattern).matchAll(/\\./g)) {
+    if (/(?![AZbBdDsSwWfnrtuvx])[a-zA-Z]/.test(sequence))
+      refuse(`unknown escape ${sequence} in the pattern`, "double the backslash");
+    if (/[bw]/i.test(sequence) && /(?!\w)[\p{L}\p{N}]/u.test(text))
+      refuse(`${sequence} works only with ASCII letters`, "list the characters, as in [a-z] or [^ ]");
+  }
   const translations = {
     "\\A": "(?<![^])",
     "\\Z": "(?![^])",
     "(?P<": "(?<",
     "{,": "{0,",
-    "[]": "[\\]",
-    "[^]": "[^\\]",
+    $: flags.has("m") ? "$" : "(?=\\n?$)",
   };
-  const source = stringOf(pattern).replace(
-    /\\.|\(\?P<|\{,(?=\d+\})|\[\^?\]/g,
-    (part) => own(translations, part) ?? part,
-  );
-  return new RegExp(source, flags + (isTrue(ignoresCase) ? "i" : "") + (isTrue(isMultiline) ? "m" : ""));
+  const source = stringOf(pattern)
+    .slice(prefix.length)
+    .replace(
+      /\\.|\$|\(\?P<|\{,(?=\d+\})|\[\^?\]?(\\.|[^\\\]])*\]/g,
+      (part) => own(translations, part) ?? part.replace(/(?<=^\[\^?)\]/, "\\]"),
+    );
+  try {
+    return new RegExp(source, [...flags].join(""));
+  } catch (error) {
+    return refuse(
+      (error as Error).message,
+      "check the pattern; of the flags, (?i), (?m) and (?s) may begin it",
+    );
+  }
+}
+
+function groupOf(match: RegExpMatchArray, name: string): string | null {
+  const groups = new Map(Object.entries([...match]).concat(Object.entries(match.groups ?? {})));
+  if (!groups.has(name)) refuse(`the pattern has no group ${name}`, "put the part in parentheses");
+  return groups.get(name) ?? null;
 }
 
 const expand = (replacement: string, match: RegExpMatchArray): string =>
@@ -42,11 +72,22 @@ const expand = (replacement: string, match: RegExpMatchArray): string =>
         own({ "\\\\": "\\", "\\n": "\n", "\\t": "\t" }, all) ??
         refuse(`unknown escape ${all} in the replacement`, "double the backslash")
       );
-    const groups = new Map(Object.entries({ ...[...match], ...match.groups }));
-    return groups.has(name)
-      ? String(groups.get(name) ?? "")
-      : refuse(`the pattern has no group ${name}`, "put the part in parentheses");
+    return groupOf(match, name) ?? "";
   });
+
+function search(text: string, args: unknown[]): unknown {
+  const [[pattern, ...groups], keywords] = splitArguments(args);
+  const find = (_: string, ignoresCase: unknown = false, isMultiline: unknown = false): unknown => {
+    const match = patternOf(text, pattern, "", ignoresCase, isMultiline).exec(text);
+    return (
+      match &&
+      (groups.length === 0
+        ? match[0]
+        : groups.map((one) => groupOf(match, stringOf(one).replace(/^\\(g<)?|>$/g, ""))))
+    );
+  };
+  return invoke("regex_search", ["ignorecase multiline", find], text, [keywords]);
+}
 
 function merge(base: Settings, other: Settings, isRecursive: boolean): Settings {
   const entries = Object.entries(other).map(([key, value]) => {
@@ -60,7 +101,15 @@ function combine(...args: unknown[]): unknown {
   const [tables, keywords] = splitArguments(args);
   const mergeAll = (all: Settings[], isRecursive: unknown = false): Settings =>
     all.reduce((base, other) => merge(base, other, isTrue(isRecursive)), {});
-  return invoke("combine", ["recursive", mergeAll], tables.flat().map(tableOf), [keywords]);
+  return invoke(
+    "combine",
+    ["recursive", mergeAll],
+    tables
+      .flat()
+      .filter((one) => required(one) !== null)
+      .map(tableOf),
+    [keywords],
+  );
 }
 
 function comment(value: unknown, style: unknown = "plain", decoration: unknown = "# "): string {
@@ -71,6 +120,17 @@ function comment(value: unknown, style: unknown = "plain", decoration: unknown =
     .replace(/ +$/gm, "");
 }
 
+const pythonTypes = {
+  none: "NoneType",
+  text: "str",
+  "a boolean": "bool",
+  "a decimal number": "float",
+  "an integer": "int",
+  "a tuple": "tuple",
+  "a list": "list",
+  "a table": "dict",
+};
+
 const distinct = (items: readonly unknown[]): unknown[] =>
   items.filter((item, index) => !contains(items.slice(0, index), item));
 
@@ -80,7 +140,10 @@ export const quoteForShell = (text: string): string =>
 
 export const ansibleFilters = (dialect: Dialect): Builtins => ({
   basename: (path) => stringOf(path).replace(/.*\//s, ""),
-  bool: (value) => (typeof value === "string" ? /^(yes|on|1|true)$/i.test(value) : isEqual(value, 1)),
+  bool: (value) => {
+    if (value === null) return null;
+    return typeof value === "string" ? /^(yes|on|1|true)$/i.test(value) : isEqual(value, 1);
+  },
   combine: ["*", combine],
   comment: ["style decoration", comment],
   dict2items: (table) => pairsOf(table).map(([key, value]) => ({ key, value })),
@@ -101,14 +164,13 @@ export const ansibleFilters = (dialect: Dialect): Builtins => ({
   regex_replace: [
     "pattern replacement ignorecase multiline",
     (value, pattern, replacement = "", ignoresCase = false, isMultiline = false) =>
-      substitute(dialect.text(value), patternOf(pattern, "g", ignoresCase, isMultiline), (match) =>
-        expand(stringOf(replacement), match),
+      substitute(
+        dialect.text(value),
+        patternOf(dialect.text(value), pattern, "g", ignoresCase, isMultiline),
+        (match) => expand(stringOf(replacement), match),
       ),
   ],
-  regex_search: [
-    "pattern",
-    (value, pattern) => patternOf(pattern, "", false, false).exec(dialect.text(value))?.[0] ?? null,
-  ],
+  regex_search: ["*", (value, ...args) => search(dialect.text(value), args)],
   split: ["sep maxsplit", (value, ...args) => split(stringOf(value), ...args)],
   ternary: [
     "true_val false_val none_val",
@@ -118,6 +180,7 @@ export const ansibleFilters = (dialect: Dialect): Builtins => ({
     },
   ],
   to_json: ["sort_keys", (value, isSorted = false) => toJson(value, isTrue(isSorted))],
+  type_debug: (value) => own(pythonTypes, kindOf(value)) ?? "function",
   union: ["other", (list, other) => distinct([...itemsOf(list), ...itemsOf(other)])],
 });
 
@@ -141,7 +204,7 @@ export function ansibleTests(dialect: Dialect): Builtins {
   const matching = (flags: string): Builtin => [
     "pattern ignorecase multiline",
     (value, pattern, ignoresCase = false, isMultiline = false) =>
-      patternOf(pattern, flags, ignoresCase, isMultiline).test(dialect.text(value)),
+      patternOf(dialect.text(value), pattern, flags, ignoresCase, isMultiline).test(dialect.text(value)),
   ];
   return {
     all: (list) => itemsOf(list).every(isTrue),

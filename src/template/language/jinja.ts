@@ -35,8 +35,9 @@ function toInteger(value: unknown, fallback: unknown = 0, base: unknown = 10): u
   const radix = integerOf(base) || refuse("the base is zero", "specify a base, such as 8 or 16");
   const prefix = { 2: "0b", 8: "0o", 16: "0x" }[radix] ?? "";
   const [, sign, digits] =
-    new RegExp(`^\\s*([-+]?)(?:${prefix})?(\\w+)\\s*$`, "i").exec(typeof value === "string" ? value : "") ??
-    [];
+    new RegExp(`^\\s*([-+]?)(?:${prefix})?(\\w+)\\s*$`, "i").exec(
+      typeof value === "string" ? value.replace(/(?<=[^\W_])_(?=[^\W_])/g, "") : "",
+    ) ?? [];
   const isInBase = digits && [...digits].every((digit) => Number.parseInt(digit, 36) < radix);
   const number = isInBase ? Number.parseInt(sign + digits, radix) : readNumber(value);
   return number === undefined ? fallback : integer(Math.trunc(number));
@@ -305,7 +306,8 @@ export const jinjaFilters = (dialect: Dialect): Builtins => ({
   float: [
     "default",
     (value, fallback = float(0)) => {
-      const number = readNumber(value);
+      const isInfinite = typeof value === "string" && /^[-+]?(inf|infinity|nan)$/i.test(value.trim());
+      const number = isInfinite ? Infinity : readNumber(value);
       return number === undefined ? fallback : float(number);
     },
   ],

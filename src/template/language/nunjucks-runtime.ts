@@ -45,7 +45,7 @@ function attempt(work: () => unknown): unknown {
 function isNonsense(result: unknown, args: readonly unknown[]): boolean {
   if (typeof result === "number") return !Number.isFinite(result);
   if (typeof result !== "string") return result instanceof Error;
-  const words = result.match(/undefined|NaN|\[object \w+/g) ?? [];
+  const words = result.match(/undefined|NaN|\[native code|\[object \w+/g) ?? [];
   return words.some((word) => !textsIn(args).join().toLowerCase().includes(word.toLowerCase()));
 }
 
@@ -176,7 +176,7 @@ export class NunjucksRuntime extends Runtime {
     // `text | int | default(1)` has been the way to handle text that is no number.
     if (/^(int|float)$/.test(name) && typeof input !== "boolean" && attempt(original) === undefined) {
       if (input instanceof Missing && input.leniency.substitute === undefined) return input;
-      return new Missing("the number", { substitute: unboxed(result()) });
+      return new Missing("the number", { substitute: 0 });
     }
     return this.reconcile(
       `the filter ${name}`,
@@ -232,7 +232,7 @@ export class NunjucksRuntime extends Runtime {
   }
 
   override assign(scope: Scope, target: Target, value: unknown): void {
-    if (!Array.isArray(target) || (Array.isArray(value) && value.length > 0)) {
+    if (!Array.isArray(target) || (Array.isArray(value) && value.length === target.length)) {
       super.assign(scope, target, value);
       return;
     }
@@ -323,6 +323,8 @@ export class NunjucksRuntime extends Runtime {
     const result = attempt(ofJinja);
     const hasFailed = result instanceof Error;
     const original = hasFailed || isPreferred ? attempt(ofNunjucks) : undefined;
+    // A later `default` or test can handle the lack of a result.
+    if (original === undefined && result instanceof FlotillaError) return new Missing(() => result);
     if (original === undefined || isNonsense(original, args)) {
       if (hasFailed) throw result;
       return result;

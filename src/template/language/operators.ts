@@ -21,7 +21,7 @@ export const isSequence = (value: unknown): value is string | unknown[] =>
   typeof value === "string" || Array.isArray(value);
 
 /** A sequence of the same kind as the model. */
-export function sequenceLike(model: unknown, items: unknown[]): unknown {
+function sequenceLike(model: unknown, items: unknown[]): unknown {
   if (typeof model === "string") return items.join("");
   return isTuple(model) ? tuple(items) : items;
 }
@@ -52,7 +52,8 @@ export function calculate(operator: string, left: unknown, right: unknown): unkn
     const isFraction = operator === "/" || (operator === "**" && Number(right) < 0);
     return isFraction || isFloat(left) || isFloat(right) ? float(result) : integer(result);
   }
-  if (operator === "+" && isSequence(left) && kindOf(left) === kindOf(right))
+  if (operator === "+" && typeof left === "string" && typeof right === "string") return left + right;
+  if (operator === "+" && Array.isArray(left) && kindOf(left) === kindOf(right))
     return sequenceLike(left, [...left, ...itemsOf(right)]);
   if (operator === "*" && isNumber(left) && isSequence(right)) return calculate("*", right, left);
   if (operator === "*" && isSequence(left)) {

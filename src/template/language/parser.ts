@@ -60,6 +60,10 @@ const products = [["*", "/", "//", "%"], ["**"]];
 /** Operators by rising precedence. In a .njk file, `1 + 2 ~ "s"` is "3s", which Jinja2 refuses. */
 const precedence = { jinja: [["+", "-"], ["~"], ...products], nunjucks: [["+", "-", "~"], ...products] };
 
+const changesTarget = ({ typename, name }: Node): boolean =>
+  typename === "FunCall" &&
+  /^(push|pop|shift|unshift|splice|sort|reverse|fill|reset)$/.test(String(name.val?.value));
+
 /** The public methods replace those of nunjucks. */
 class Parser extends parser.Parser {
   private readonly tokenizer: Tokenizer;
@@ -243,7 +247,11 @@ class Parser extends parser.Parser {
     if (!this.accept("(", "[", "{")) return super.parsePrimary(true);
     const end = { "(": ")", "[": "]" }[value] ?? "}";
     const children = this.listUntil([end], () => (end === "}" ? this.parsePair() : this.parseExpression()));
-    const isGroup = children.length === 1 && this.tokenizer.tokens.at(-2)?.type !== "comma";
+    // In nunjucks, `(list.push(item), list)` is the usual way to discard a result.
+    const isGroup =
+      children.length === 1
+        ? this.tokenizer.tokens.at(-2)?.type !== "comma"
+        : !this.tokenizer.isJinja && children.slice(0, -1).some(changesTarget);
     this.demand(end);
     return nodeOf({ "(": isGroup ? "Group" : "Tuple", "[": "Array" }[value] ?? "Dict", token, { children });
   }

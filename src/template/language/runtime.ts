@@ -49,7 +49,7 @@ export interface Host {
   isOptional(name: string): boolean;
   undefinedError(name: string): FlotillaError;
   /** Is called with the text of each `{{ }}`. */
-  onOutput(text: string): void;
+  onOutput(text: string, line: number): void;
   warn(message: string): void;
 }
 
@@ -132,7 +132,7 @@ export class Runtime implements Dialect {
     const text = value === null ? this.printNone() : this.text(value);
     this.printed += text.length;
     expectSize(this.printed);
-    this.host.onOutput(text);
+    this.host.onOutput(text, this.line);
     return text;
   }
 
@@ -189,10 +189,13 @@ export class Runtime implements Dialect {
     if (target instanceof Missing) return target;
     const key = required(given);
     let value: unknown;
-    if (isSequence(target) && isNumber(key) && !isFloat(key)) value = [...target].at(Number(key));
+    if (isSequence(target) && isNumber(key) && !isFloat(key))
+      value = (Array.isArray(target) ? target : [...target]).at(Number(key));
     else if (isTable(target) ? isKey(key) : key === "grouper" || key === "list")
       value = own(Object(target), String(key));
     else if (isSequence(target) && key === "length") refuse(`${label} is JavaScript`, "write | length");
+    else if (isKey(key) && own(methodsOf(this, target), String(key)))
+      refuse(`${label} is a method`, "add parentheses, or test the type with is string");
     return value === undefined ? new Missing(label) : value;
   }
 
@@ -406,13 +409,12 @@ export class Runtime implements Dialect {
     return target.flatMap((one, index) => this.bindings(scope, one, items[index]));
   }
 
-  /** JavaScript does not keep the order of keys that are numbers. */
+  /** JavaScript keeps neither the type of a key, nor the order of keys that are numbers. */
   private inOrder(value: unknown): unknown {
-    const [first = "", second] = isTable(value) ? Object.keys(value) : [];
-    if (second !== undefined && /^(0|[1-9]\d*)$/.test(first))
+    if (isTable(value) && Object.keys(value).some((key) => /^(-?\d+(\.\d+)?|true|false)$/.test(key)))
       this.warn(
-        "keys that are numbers become text and come first, in rising order",
-        "use a list if the order matters",
+        "keys that are numbers or booleans become text, and integers come first, in rising order",
+        "use a list if their type or order matters",
       );
     return value;
   }

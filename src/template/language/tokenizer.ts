@@ -128,6 +128,7 @@ export class Tokenizer {
     if (end) this.lexer.in_code = false;
     return (
       end ??
+      this.lexeme("whitespace", /:\s*(?=[-+]?%\})/y) ??
       this.lexeme("right-curly", /\}/y, this.openBraces > 0) ??
       this.lexeme("int", /(?<=\.)\d+\b|0(x[\da-f_]+|o[0-7_]+|b[01_]+)\b/iy) ??
       this.lexeme("float", /\d[\d_]*((\.\d+)?e[-+]?\d+|\.\d+)\b/iy) ??
