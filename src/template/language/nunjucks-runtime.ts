@@ -159,6 +159,11 @@ export class NunjucksRuntime extends Runtime {
     // An item of a list or a group of a match can be undefined.
     if (input === undefined)
       return this.filter(name, [new Missing("an item", { isExpected: true }), ...args.slice(1)]);
+    if (input instanceof Missing && input.leniency.substitute === 0 && /^(d|default)$/.test(name))
+      this.warn(
+        "default replaces text that is no number, unlike in Jinja2",
+        "write int(VALUE) or float(VALUE)",
+      );
     const result = (): unknown => super.filter(name, args);
     const filter = own(standard.filters, name);
     // nunjucks ignores most named arguments, and the tests of selectattr.
