@@ -26,7 +26,7 @@ kept_elsewhere() {
   [ "$(path_state "$1")" != contents ] ||
     fail "the container would use $2, but the project has these data in $1: destroy the project, which keeps them, and apply it again"
   note=$(location_note "$1")
-  [ -s "$note" ] || [ "$(path_state "$2")" = empty ] || { printf '%s\n' "$2" >"$note" && sync "$note"; }
+  [ -s "$note" ] || [ "$(path_state "$2")" = empty ] || { printf '%s\n' "$2" >"$note" && sync -d "$note"; }
 }
 
 # expect_new COPY

@@ -119,7 +119,7 @@ make_private() {
   open_file "$1"
   own_file /proc/self/fd/6 "$2" "$3" "${4:-}"
   marker=$(marker_of private "$1")
-  [ -e "$marker" ] || { chmod go= /proc/self/fd/6 && printf '%s\n' "$1" >"$marker" && sync "$marker"; }
+  [ -e "$marker" ] || { chmod go= /proc/self/fd/6 && printf '%s\n' "$1" >"$marker" && sync -d "$marker"; }
 }
 
 # make_public COPY undoes that, when the project's file is no longer private.

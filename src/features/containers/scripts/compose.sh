@@ -147,7 +147,7 @@ volume() {
   elif [ -n "$is_new" ] || [ "$(stat -c %u:%g:%a .)" = 0:0:755 ]; then
     chown --reference="$source" .
     chmod --reference="$source" .
-    sync .
+    sync -d .
   fi
 }
 
@@ -164,7 +164,7 @@ empty_volume() {
   else
     enter "$1"
     chown "$4" .
-    sync .
+    sync -d .
   fi
   [ -z "${is_adopting:-}" ] || adopt "$1" "$(stat -c %u:%g .)"
 }
