@@ -181,14 +181,19 @@ test(`${scripted080.commit}: the log gives the state that the release derived fr
 
 for (const release of releases)
   test(`${release.commit}: the three members elect a leader, raise the format and go on`, async () => {
-    const members = await Promise.all(["m1", "m2", "m3"].map((name) => open(release, name, "together")));
     let leader: Leader | undefined;
-    for (const { consensus, replica } of members)
-      workWhenElected(consensus, replica, (each) => {
+    const start = async (name: string): Promise<Member> => {
+      const member = await open(release, name, "together");
+      workWhenElected(member.consensus, member.replica, (each) => {
         if (each) leaders.push(each);
         leader = each ?? leader;
       });
+      return member;
+    };
+    // Some clusters kept running while their members were copied in turn, so only m3 has every committed entry.
+    const members = [await start("m1"), await start("m3")];
     await until("a leader", () => leader !== undefined);
+    members.push(await start("m2"));
     await until("the newest format", () =>
       members.every(({ replica }) => replica.state.format === formats.max),
     );
