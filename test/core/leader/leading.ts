@@ -64,7 +64,8 @@ export async function leading(...enrolled: readonly (string | Enrolment)[]): Pro
   const reach = async () => ({});
   const operate = () => Promise.reject(new Error("no device"));
   const registered = new Map<string, number>();
-  const connect: LeaderOptions["connect"] = async ({ id }, { seq, onRegistered }) => {
+  const connect: LeaderOptions["connect"] = async ({ id }, { nextSeq, onRegistered }) => {
+    const seq = nextSeq();
     if (seq <= (registered.get(id) ?? 0)) throw new Error(`refused epoch ${term} ${registered.get(id)}`);
     registered.set(id, seq);
     const link = machines[id]?.link;

@@ -295,7 +295,7 @@ test("the empty directory of a failed import does not hide the original data", (
     ],
     ...["sh", "-ec"],
     [
-      ...["common", "marker", "layout", "mount"].map((name) =>
+      ...["common", "progress", "marker", "layout", "mount"].map((name) =>
         shellScript(`features/datasets/scripts/${name}.sh`),
       ),
       // Flushing the host's file system can take minutes.

@@ -214,9 +214,12 @@ test("a global unit is not taken to run while nobody reaches a machine that shou
   await start({ "agent.service": agent(1) });
   const given = [{ name: "agent.service", text: agent(2) }];
   await requests.submit(given, { desired: "launched", replace: true }, "k2");
+  await pass(10);
   for (const { link } of Object.values(machines)) link.close();
-  await pass(10_000);
+  await pass(1_500);
   assert.ok(replica.state.units.get("agent.service")?.trial);
+  await pass(10_000);
+  assert.is(replica.state.units.get("agent.service")?.text, agent(1));
 });
 
 test("units of one request pass, or go back, together", async () => {

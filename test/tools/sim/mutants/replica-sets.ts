@@ -18,8 +18,8 @@ export const replicaSetMutants: Readonly<Record<string, Mutant>> = {
     "unobserved-replicas",
     edit("a new leader takes no decision from a machine that it has not observed", /unobserved:/, [
       "core/leader/decisions/situation.ts",
-      'seen?.phase === "connecting"',
-      'seen?.problem === ""',
+      'seen.phase === "connecting"',
+      'seen.problem === ""',
     ]),
   ),
   "one-seal-is-enough": ofScene(
