@@ -104,7 +104,9 @@ function format(command: string, { stdout, stderr, exitCode }: Ran): string {
           .replace(/\n$/, "")
           .split("\n")
           .map((line) => `${name}| ${line}`.trimEnd());
-  return [command, ...lines(stdout, "stdout"), ...lines(stderr, "stderr"), `rc=${exitCode}`].join("\n");
+  // Progress is reported after some seconds, so it depends on the host's speed.
+  const messages = stderr.replace(/^waiting for .* \(\d+ s\)\n/gm, "");
+  return [command, ...lines(stdout, "stdout"), ...lines(messages, "stderr"), `rc=${exitCode}`].join("\n");
 }
 
 test("the transcript", async () => {
