@@ -111,7 +111,10 @@ async function runStage({ jobs, atOnce, background = [] }: Stage): Promise<void>
     for (let job = queue.shift(); job !== undefined && !isInterrupted; job = queue.shift())
       if (pending.has(job)) await run(job);
   };
-  await Promise.all([...Array.from({ length: atOnce }, () => work(waiting)), work([...background])]);
+  const deferred = [...background];
+  const foreground = Promise.all(Array.from({ length: atOnce }, () => work(waiting)));
+  // On a slow host the rigs leave little time, and the rest would then use a single core.
+  await Promise.all([work(deferred), foreground.then(() => work(deferred))]);
 }
 
 function notRun(): string[] {
