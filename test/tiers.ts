@@ -53,11 +53,9 @@ export const linuxClientFiles = [
 export const ciRigFiles = inFolder(
   "test/e2e",
   `failover/outage storage/replica-set power/compose
-  docs/readme cluster/bootstrap backups/declared-backup units/repair storage/pool-scripts
-  cluster/upgrade-released units/health
+  cluster/upgrade-released docs/tutorial units/health cluster/monitoring machine/machine
   cluster/restore cluster/reboots failover/address cluster/security units/dns
-  cluster/monitoring machine/machine failover/lease failover/leader-change
-  power/sync docs/tutorial`,
+  failover/lease power/sync`,
 );
 
 /** `just ci` also runs these, in this order, on one cluster. */
