@@ -17,7 +17,7 @@ const run = promisify(execFile);
 const bootIds = () => rig.machines.map((machine) => machine.bootId());
 
 test("no machine needs a reboot, and nothing happens", async () => {
-  await expect("lease", "--ttl=10000"); // It outlives a busy host.
+  await expect("lease", "--ttl=30000"); // It outlives a reboot on a busy host.
   await expect("load", unitFile("mnt-data.mount"));
   await expect("start", unitFile(redis));
   const before = bootIds();
