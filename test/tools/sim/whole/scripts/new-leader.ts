@@ -35,15 +35,13 @@ export const newLeaderScripts = {
     instances,
     async (tools, seed) => {
       const { primary, first, second } = await settledSet(tools);
-      const { leader, requests } = await electWithout(
-        tools,
-        [[primary], [first, second], [first]][seed % 3]!,
-      );
+      const { leader } = await electWithout(tools, [[primary], [first, second], [first]][seed % 3]!);
       const names = instances.map(({ name }) => name).filter((name) => leader.view.homeOf(name));
       const started = (name: string) =>
         leader.controllers.get(leader.view.homeOf(name)!)?.units?.of(name).started;
       const before = names.map(started).join();
-      await requests.restart(names, "restart");
+      // A request would wait for the machines, but a leader can also inherit a restart.
+      await leader.propose({ kind: "set-desired", names, desired: "launched", again: names });
       await tools.wait(3_000);
       if (names.map(started).join() !== before || instances.flatMap(tools.hostsOf).length < 3)
         tools.world.judge.object("unobserved: an instance restarts before the others are known");
