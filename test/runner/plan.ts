@@ -100,9 +100,7 @@ const compiledStage = (files: readonly string[], before: readonly Job[] = []): S
 
 const setup = program("test/runner/setup.ts");
 
-/** The lease is long because another rig runs beside it. */
-const shortWalk =
-  "--seed 1 --ttl 8 --setup redis-btrfs-both --play move destroy rejected-unit restore power-cut";
+const shortWalk = "--seed 1 --setup redis-btrfs-both --play move destroy rejected-unit restore power-cut";
 
 function fileStages(
   files: readonly string[],

@@ -1,9 +1,10 @@
 import { nextCopy } from "../../e2e/fixtures/local-disks.ts";
 import { bootstrapWithPool, poolPackages } from "../../e2e/fixtures/pool.ts";
 import { type Cluster, setLeading } from "../rig/cluster.ts";
-import { type Machine, openRig } from "../rig/rig.ts";
+import { openRig } from "../rig/rig.ts";
 import type { Bed, Bench } from "./bench.ts";
 import { allReady, destroy, writeUnit } from "./site.ts";
+import { timeline } from "./timeline.ts";
 
 // A service with a small dataset moves between m1 and m2, while m3 leads. All machines are 100 ms apart. The service records its
 // stops and starts in its data.
@@ -17,16 +18,6 @@ Data=/srv/${method}
 DataStandby=${method}
 ${method === "restic" ? "DataInterval=30s" : ""}
 `;
-
-/** The journals of all machines, with the milliseconds since `fromMs`. */
-async function timeline(machines: readonly Machine[], fromMs: number, untilMs: number): Promise<string> {
-  const range = [`--since=@${fromMs / 1000}`, `--until=@${untilMs / 1000}`];
-  const lines: string[] = [];
-  for (const machine of machines)
-    for (const line of (await machine.exec("journalctl", "-qo", "short-unix", ...range)).trim().split("\n"))
-      lines.push(line.replace(/^[\d.]+/, (at) => (1000 * Number(at) - fromMs).toFixed().padStart(6)));
-  return lines.sort().join("\n");
-}
 
 async function measureMoves(cluster: Cluster, method: string, bed: Bed): Promise<void> {
   const name = `${method}.service`;

@@ -8,6 +8,7 @@ import { waitUntil } from "../rig/process.ts";
 import { type Machine, openRig, type Rig } from "../rig/rig.ts";
 import type { Bed, Bench } from "./bench.ts";
 import { patroniPackages, startPatroni } from "./patroni.ts";
+import { timeline } from "./timeline.ts";
 
 /** A replicated PostgreSQL on all machines, and the program that manages it. */
 interface Contender {
@@ -16,7 +17,12 @@ interface Contender {
 }
 
 /** Reports the longest pause between two commits of one client, in each switchover and each power cut. */
-async function measurePauses({ runs, report, say }: Bed, rig: Rig, name: string, contender: Contender) {
+async function measurePauses(
+  { runs, report, say, isInParts }: Bed,
+  rig: Rig,
+  name: string,
+  contender: Contender,
+) {
   await contender.untilInSync();
   const ledger = startLedger(rig.machines);
   const pauseOf = async (event: string, cause: (primary: Machine) => Promise<unknown>) => {
@@ -34,6 +40,7 @@ async function measurePauses({ runs, report, say }: Bed, rig: Rig, name: string,
     const pauseS = ledger.longestPause(sinceMs) / 1000;
     say(`${name}, ${event}: ${pauseS} s`);
     if (!primary.isRunning()) await primary.boot();
+    if (isInParts) say(await timeline(rig.machines, sinceMs, Date.now()));
     return pauseS;
   };
   for (const [event, cause] of [

@@ -13,6 +13,7 @@ export interface Fault {
   /** No service can be reached for this long, so that is not counted as downtime. */
   readonly blackoutS?: number;
   readonly bootsVictim?: boolean;
+  readonly hitsLeader?: boolean;
   /** Resolves when the fault has ended. */
   inject(site: Site, victim: Machine): Promise<void>;
 }
@@ -98,3 +99,5 @@ export const powerCut: Fault = {
     await victim.boot();
   },
 };
+
+export const powerCutOfLeader: Fault = { ...powerCut, kind: "power cut of the leader", hitsLeader: true };

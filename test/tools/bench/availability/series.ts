@@ -8,6 +8,7 @@ import {
   blackoutOfOne,
   packetLoss,
   powerCut,
+  powerCutOfLeader,
   reboot,
   saturation,
   shapeLinks,
@@ -30,7 +31,7 @@ function createPause({ scenario }: Bed, { ttlMs }: Site): () => Promise<void> {
   return () => sleep(choice.between(0, ttlMs / 6));
 }
 
-/** Each fault hits the machine that runs both services, which is not the leader. */
+/** Each fault hits the machine that runs both services. It is the leader only if the fault says so. */
 export const availability: Bench = {
   runs: 1,
   needsMachines: true,
@@ -45,6 +46,7 @@ export const availability: Bench = {
       [saturation(roundTripMs)],
       [reboot],
       [powerCut],
+      [powerCutOfLeader],
     ];
     const site = await openSite(bed, ["app-redis", "store"]);
     const pause = createPause(bed, site);
@@ -57,7 +59,7 @@ export const availability: Bench = {
           const machine = machineOf(site, "store");
           if (machineOf(site, "app-redis") !== machine)
             await site.flotillactl("move", "app-redis", machine.name);
-          await setLeading(site.cluster, machine, false);
+          await setLeading(site.cluster, machine, fault.hitsLeader ?? false);
           return machine;
         });
         await untilProtected(site);
