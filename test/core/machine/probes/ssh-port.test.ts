@@ -3,7 +3,7 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { Worker } from "node:worker_threads";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { probeAllSshPorts, probeSshPort } from "../../../../src/core/machine/probes/ssh-port.ts";
+import { probeAllSshPorts, probeSshPort, waitForPort } from "../../../../src/core/machine/probes/ssh-port.ts";
 import { createBudget } from "../../../../src/core/machine/ssh/budget.ts";
 import { systemClock } from "../../../../src/util/clock.ts";
 
@@ -43,25 +43,47 @@ test("so is one that refuses, resets or hangs up, and is known at once", async (
   assert.is(await probeSshPort(await serve((socket) => socket.end()), ENDLESS_MS), "packet");
 });
 
-test("an address behind which nothing is, is silent", async () => {
-  // The kernel drops a SYN while the accept queue is full. This listener never accepts, and its queue holds two.
+/** The kernel drops a SYN while the accept queue is full. This listener accepts nothing until `resume`, and its queue holds two. */
+async function withSilentPort(use) {
+  const isResumed = new Int32Array(new SharedArrayBuffer(4));
+  const resume = () => {
+    Atomics.store(isResumed, 0, 1);
+    Atomics.notify(isResumed, 0);
+  };
   const listener = new Worker(
     `const server = require("node:net").createServer().listen({ host: "127.0.0.1", port: 0, backlog: 1 }, () => {
       require("node:worker_threads").parentPort.postMessage(server.address().port);
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
+      Atomics.wait(require("node:worker_threads").workerData, 0, 0);
     });`,
-    { eval: true, execArgv: [] },
+    { eval: true, execArgv: [], workerData: isResumed },
   );
   const [port] = await once(listener, "message");
   const queued = [connect(port, "127.0.0.1"), connect(port, "127.0.0.1")];
   try {
     await Promise.all(queued.map((socket) => once(socket, "connect")));
-    assert.is(await probeSshPort({ address: "127.0.0.1", port }, LIMIT_MS), "silence");
+    await use({ address: "127.0.0.1", port, user: "root" }, resume);
   } finally {
     for (const socket of queued) socket.destroy();
     await listener.terminate();
   }
-});
+}
+
+test("an address behind which nothing is, is silent", () =>
+  withSilentPort(async (target) => assert.is(await probeSshPort(target, LIMIT_MS), "silence")));
+
+test("the wait for a silent port ends with its limit, an abort, or the end of the silence", () =>
+  withSilentPort(async (target, resume) => {
+    const outcome = (limitMs, signal = new AbortController().signal) =>
+      waitForPort(target, limitMs, signal).then(
+        () => "reachable",
+        (error) => error.code,
+      );
+    const patient = outcome(ENDLESS_MS);
+    assert.is(await Promise.race([patient, outcome(LIMIT_MS)]), "machine-silent");
+    assert.is(await outcome(ENDLESS_MS, AbortSignal.timeout(1)), "aborted");
+    resume();
+    assert.is(await patient, "reachable");
+  }));
 
 test("nothing is said of a machine that could not even be probed", async () => {
   // Too long for DNS, so the lookup fails without a query.
