@@ -1,7 +1,9 @@
 // Runs the sections of the disaster recovery guide that need spare machines, and reads the data back.
+
 import { existsSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { formatLease } from "../../../src/bootstrap/init/lease.ts";
 import { openReader, stepsOfPage } from "../../tools/docs/reader.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";
@@ -34,7 +36,7 @@ function listMachines(...machines: Machine[]): void {
   );
   writeFileSync(
     `${reader.home}/cluster.toml`,
-    `name = "harbour"\n[lease]\nttl_ms = 10000\n[ssh]\nuser = "root"\n${entries.join("")}`,
+    `name = "harbour"\n${formatLease()}[ssh]\nuser = "root"\n${entries.join("")}`,
   );
 }
 

@@ -1,6 +1,7 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { formatLease } from "../../../src/bootstrap/init/lease.ts";
 import { skipFileIf } from "../../needs.ts";
 import { openReader, stepsOfPage } from "../../tools/docs/reader.ts";
 import { installPackages } from "../../tools/rig/install.ts";
@@ -21,7 +22,7 @@ const rig = await openPodmanRig({
   packages: ["busybox-static", ...poolPackages],
 });
 useOwnPodmanStorage(rig);
-const cluster = await bootstrapWithPool(rig, "1G", "[lease]\nttl_ms = 15000\n");
+const cluster = await bootstrapWithPool(rig, "1G", formatLease());
 const commands = commandsOn(cluster);
 const { output, write } = commands;
 const { succeed, refused, read, ...repairs } = repairsOn(cluster, commands);
