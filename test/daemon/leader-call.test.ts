@@ -1,8 +1,8 @@
-import { Agent } from "node:https";
 import type { AddressInfo } from "node:net";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { readCluster } from "../../src/api/client/watched-cluster.ts";
+import { createMemberAgent } from "../../src/api/server/members.ts";
 import { createWatch } from "../../src/api/watch.ts";
 import { watchLeaderBy } from "../../src/daemon/leadership.ts";
 import { serveTls } from "../../src/daemon/serve.ts";
@@ -23,7 +23,7 @@ test("a member shows what the leader sends it, and finds it again after a lost c
     leader.handle,
   );
   const to = { host: "127.0.0.1", port: (server.address() as AddressInfo).port };
-  const call = { to, credentials: await authority.issue("m2"), agent: new Agent({ keepAlive: true }) };
+  const call = { to, credentials: await authority.issue("m2"), agent: createMemberAgent() };
   const watch = createWatch({
     clock: systemClock,
     leading: () => undefined,

@@ -1,10 +1,15 @@
 import { once } from "node:events";
 import { createServer as createPlainServer } from "node:http";
-import { Agent, createServer } from "node:https";
+import { createServer } from "node:https";
 import type { AddressInfo, Socket } from "node:net";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { askMember, createMemberFinder, forwardRequest } from "../../src/api/server/members.ts";
+import {
+  askMember,
+  createMemberAgent,
+  createMemberFinder,
+  forwardRequest,
+} from "../../src/api/server/members.ts";
 import { createAuthority } from "../core/raft/certificates.ts";
 
 test("a member that has rebooted is asked over a new connection, not over one that was kept", async () => {
@@ -18,7 +23,7 @@ test("a member that has rebooted is asked over a new connection, not over one th
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   const to = { host: "127.0.0.1", port: (server.address() as AddressInfo).port };
-  const agent = new Agent({ keepAlive: true });
+  const agent = createMemberAgent();
   const ask = () => askMember({ to, credentials, agent, path: "/" }, 5_000);
   await Promise.all([ask(), ask()]);
   await new Promise(setImmediate); // Until both connections are kept.

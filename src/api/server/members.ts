@@ -27,16 +27,17 @@ export function apiOf(address: string): MemberCall["to"] {
 /** Finds how to call a member; undefined: it is this one, or not known. */
 export type FindMember = (member: string | undefined) => MemberCall | undefined;
 
-// The cluster's CA identifies members, not their addresses.
-const trust = { checkServerIdentity: () => undefined, minVersion: "TLSv1.3" } as const;
+/** Keeps connections to members. The cluster's CA identifies them, not their addresses. */
+export const createMemberAgent = (): https.Agent =>
+  // Node 24.24 reuses no connection whose checkServerIdentity comes only from the request.
+  new https.Agent({ keepAlive: true, checkServerIdentity: () => undefined, minVersion: "TLSv1.3" });
 
 /** All calls of members share their connections. */
 export function createMemberFinder(
   consensus: Pick<Consensus, "id" | "members">,
   credentials: Credentials | undefined,
 ): FindMember {
-  // Node 24.24 reuses no connection whose checkServerIdentity comes only from the request.
-  const agent = new https.Agent({ keepAlive: true, ...trust });
+  const agent = createMemberAgent();
   return (member) => {
     const address = consensus.members().find(({ id }) => id === member)?.address;
     if (!credentials || member === consensus.id || address === undefined) return undefined;
@@ -63,7 +64,6 @@ export function forwardRequest(forwarding: Forwarding): Promise<boolean> {
     const onward = https.request({
       ...to,
       ...credentials,
-      ...trust,
       agent,
       signal,
       method,
@@ -89,7 +89,7 @@ export function streamMember(
   signal: AbortSignal,
 ): Promise<void> {
   return new Promise((resolve, reject) => {
-    const request = https.get({ ...to, ...credentials, ...trust, agent, signal, path });
+    const request = https.get({ ...to, ...credentials, agent, signal, path });
     request.on("error", reject);
     request.on("response", (response) => {
       if (response.statusCode !== 200) {
@@ -109,7 +109,7 @@ export function askMember(call: MemberCall & { readonly path: string }, limitMs:
 function ask(call: MemberCall & { readonly path: string }, signal: AbortSignal): Promise<unknown> {
   const { to, credentials, agent, path } = call;
   return new Promise((resolve, reject) => {
-    const request = https.get({ ...to, ...credentials, ...trust, agent, signal, path });
+    const request = https.get({ ...to, ...credentials, agent, signal, path });
     // A kept connection may belong to an earlier boot of that member.
     request.on("error", (error: NodeJS.ErrnoException) =>
       request.reusedSocket && error.code === "ECONNRESET" ? resolve(ask(call, signal)) : reject(error),
