@@ -3,7 +3,7 @@ import type { MachineView } from "../api/contract/machine.ts";
 import type { MemberView } from "../api/contract/member.ts";
 import { introducedIn } from "../core/format.ts";
 import { nameOf } from "../core/raft/identity.ts";
-import { FlotillaError } from "../util/error.ts";
+import { FlotillaError, hasCode } from "../util/error.ts";
 import { type Run, waitFor } from "./run.ts";
 
 /** A cluster whose members are being restarted. */
@@ -159,7 +159,7 @@ async function transfer(
       await client.call("POST /v1/members/:id/lead", { path: { id } });
       return id;
     } catch (error) {
-      if (!(error instanceof FlotillaError && error.code === "transfer-failed")) throw error;
+      if (!hasCode(error, "transfer-failed")) throw error;
       // The election may have ended after the request gave up.
       const leader = await findLeader();
       if (leader !== own) return leader ?? id;

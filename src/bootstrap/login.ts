@@ -23,7 +23,7 @@ import {
 } from "../core/machine/ssh/ssh.ts";
 import { formatAddress } from "../core/raft/address.ts";
 import type { Clock } from "../util/clock.ts";
-import { FlotillaError } from "../util/error.ts";
+import { FlotillaError, hasCode } from "../util/error.ts";
 import { makeSocketDirectory } from "../util/socket-directory.ts";
 import { defaultKeyFiles, defaultKeyPaths } from "../util/ssh-keys.ts";
 import { readPem } from "../util/text-file.ts";
@@ -311,7 +311,7 @@ async function logInExpecting(
   try {
     return await logIn(run, { ...target, hostKey });
   } catch (error) {
-    const isChanged = error instanceof FlotillaError && error.code === "host-key-changed";
+    const isChanged = hasCode(error, "host-key-changed");
     const pinned = isChanged && machine.hostKey === undefined && (await clusterHostKey(run, machine));
     if (!pinned || pinned === hostKey) throw error;
     const login = await logIn(run, { ...target, hostKey: pinned });

@@ -16,7 +16,7 @@ import {
   resolverRemedy,
   resolverUnit,
 } from "../features/dns/scripts.ts";
-import { describeError, FlotillaError } from "../util/error.ts";
+import { describeError, FlotillaError, hasCode } from "../util/error.ts";
 import { shellScript } from "../util/shell-script.ts";
 import { type ClusterFile, type ListedMachine, operatorAddress } from "./cluster-file.ts";
 import {
@@ -102,7 +102,7 @@ async function reasonOn(connection: Connection, servers: readonly string[]): Pro
     const route = chooseRoute(await askResolver(connection), servers);
     return route.kind === "none" ? `systemd-resolved was not reconfigured: ${route.reason}` : undefined;
   } catch (error) {
-    return error instanceof FlotillaError && error.code === "resolver-silent" ? silent : describeError(error);
+    return hasCode(error, "resolver-silent") ? silent : describeError(error);
   }
 }
 

@@ -4,7 +4,7 @@ import { scaleTimeout } from "../core/machine/ssh/lifetime.ts";
 import type { Identity } from "../core/machine/ssh/ssh.ts";
 import { type Clock, sleep } from "../util/clock.ts";
 import { limitConcurrency } from "../util/concurrency.ts";
-import { describeError, FlotillaError } from "../util/error.ts";
+import { describeError, FlotillaError, hasCode } from "../util/error.ts";
 import type { ClusterFile } from "./cluster-file.ts";
 import type { Certificates } from "./login.ts";
 import type { StateDirectory } from "./state-dir.ts";
@@ -60,7 +60,7 @@ export function createReport(say: (line: string) => void, width: number): Report
   };
 }
 
-const isTimeout = (error: unknown): boolean => error instanceof FlotillaError && error.code === "timeout";
+const isTimeout = (error: unknown): boolean => hasCode(error, "timeout");
 const timeoutHint = "if the machine is slow, run the command again with a longer --ssh-timeout";
 
 export const problemOfError = (error: unknown): MachineProblem => ({

@@ -2,7 +2,7 @@ import { Command, CommanderError } from "commander";
 import { fromGo } from "../compat/commands/fleetctl.ts";
 import { enableFeatures } from "../core/feature.ts";
 import { features, order } from "../features/list.ts";
-import { FlotillaError } from "../util/error.ts";
+import { hasCode } from "../util/error.ts";
 import { commandIndex, completeCommand, isGiven } from "./arguments/command-line.ts";
 import { addGlobalOptions, type GlobalOptions } from "./arguments/global-options.ts";
 import { addCommand, type CommandDeclaration, declaredCommands, listCommand } from "./command.ts";
@@ -98,7 +98,7 @@ async function overview(
  * continues.
  */
 const isNormalInterruption = (error: unknown): boolean =>
-  error instanceof FlotillaError && error.code === "interrupted" && error.hint === undefined;
+  hasCode(error, "interrupted") && error.hint === undefined;
 
 /** Runs one command line and gives the exit status. */
 async function run(given: string[]): Promise<number> {

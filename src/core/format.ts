@@ -1,4 +1,4 @@
-import { FlotillaError } from "../util/error.ts";
+import { FlotillaError, hasCode } from "../util/error.ts";
 
 /** The range of formats of log entries, snapshots and messages that a program supports, inclusive. */
 export interface Formats {
@@ -99,5 +99,4 @@ export function expectFormat(format: number, what: string, understood: Formats =
   );
 }
 
-export const isFormatUnknown = (error: unknown): error is FlotillaError =>
-  error instanceof FlotillaError && error.code === "format-unknown";
+export const isFormatUnknown = (error: unknown): error is FlotillaError => hasCode(error, "format-unknown");

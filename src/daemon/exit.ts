@@ -1,11 +1,10 @@
 import { isFormatUnknown } from "../core/format.ts";
-import { FlotillaError } from "../util/error.ts";
+import { hasCode } from "../util/error.ts";
 
 /** EX_CONFIG of sysexits.h. flotillad.service does not restart after it, because that would not help. */
 const EXIT_NO_RESTART = 78;
 
-const isRemoved = (error: unknown): boolean =>
-  error instanceof FlotillaError && error.code === "member-removed";
+const isRemoved = (error: unknown): boolean => hasCode(error, "member-removed");
 
 export const exitStatusOf = (error: unknown): number =>
   isFormatUnknown(error) || isRemoved(error) ? EXIT_NO_RESTART : 1;

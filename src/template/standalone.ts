@@ -1,6 +1,7 @@
 // Units for plain systemd. Templates have no [Install], because a unit in a cluster must never start by itself.
 
 import { resolve } from "node:path";
+import { quote } from "../core/machine/ssh/shell.ts";
 import { parseUnitFile } from "../core/unit/file.ts";
 import { contextOf, isSet, lastOf } from "../core/unit/parse-context.ts";
 import { parseUnit } from "../core/unit/unit.ts";
@@ -119,17 +120,14 @@ export function exampleCommands(template: Template, argument = template.name): r
   const settings = exampleSettings(template);
   const sets = Object.entries(settings)
     .filter(([name, value]) => value !== template.parameters[name]?.default)
-    .flatMap(([name, value]) => [value].flat().map((one) => `--set ${shellWord(`${name}=${String(one)}`)}`));
+    .flatMap(([name, value]) => [value].flat().map((one) => `--set ${quote(`${name}=${String(one)}`)}`));
   const unit = renderTemplate(template, settings);
   const reason = hasInstall(unit.text) ? undefined : bootOf(unit).reason;
-  const name = shellWord(exampleUnit(template));
+  const name = quote(exampleUnit(template));
   return [
-    ["flotillactl render", shellWord(argument), ...sets, "--standalone --verify -o /etc/systemd/system"].join(
+    ["flotillactl render", quote(argument), ...sets, "--standalone --verify -o /etc/systemd/system"].join(
       " ",
     ),
     `systemctl daemon-reload && systemctl ${reason ? `start ${name}  # ${reason}` : `enable --now ${name}`}`,
   ];
 }
-
-const shellWord = (text: string): string =>
-  /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;

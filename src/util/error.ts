@@ -21,6 +21,12 @@ export class FlotillaError extends Error {
   }
 }
 
+export const hasCode = <Code extends string>(
+  error: unknown,
+  ...codes: Code[]
+): error is FlotillaError & { code: Code } =>
+  error instanceof FlotillaError && codes.some((code) => code === error.code);
+
 /** The message of a thrown value, followed by the messages of its causes. */
 export function describeError(error: unknown): string {
   if (!(error instanceof Error)) return maskUrlCredentials(String(error));

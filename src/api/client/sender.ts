@@ -2,7 +2,7 @@ import type * as http from "node:http";
 import { isIP } from "node:net";
 import type { Duplex } from "node:stream";
 import { type Clock, sleep } from "../../util/clock.ts";
-import { FlotillaError } from "../../util/error.ts";
+import { FlotillaError, hasCode } from "../../util/error.ts";
 import type { ErrorAnswer, Stale } from "../contract/common.ts";
 import { type Endpoint, formatEndpoint } from "./endpoint.ts";
 
@@ -356,7 +356,7 @@ export function createSender(options: ClientOptions) {
         return answer;
       } catch (error) {
         const nowMs = options.clock.now();
-        const isSilent = error instanceof FlotillaError && error.code === "endpoint-unreachable";
+        const isSilent = hasCode(error, "endpoint-unreachable");
         // The time for which a leader has held the request is not part of the outage.
         const wasHeld = call.method === "GET" && call.heldMs && nowMs - beganMs > defaultRetryForMs;
         if (wasHeld && !isSilent) failingSinceMs = nowMs;

@@ -1,5 +1,5 @@
 import { limitConcurrency } from "../../util/concurrency.ts";
-import { FlotillaError } from "../../util/error.ts";
+import { FlotillaError, hasCode } from "../../util/error.ts";
 import type { Log } from "../../util/log.ts";
 import { hooksOf } from "../feature.ts";
 import { openBus } from "./dbus/bus.ts";
@@ -135,7 +135,7 @@ async function openFiles(connection: Connection, maySftp: boolean): Promise<File
 }
 
 function unlessRefused(error: unknown): undefined {
-  if (!(error instanceof FlotillaError && error.code === "channel-refused")) throw error;
+  if (!hasCode(error, "channel-refused")) throw error;
 }
 
 /** How many health checks run at once on a connection, which also renews the lease. */

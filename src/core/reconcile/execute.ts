@@ -1,7 +1,7 @@
 // Executes the steps of a plan (see plan.ts) on one machine.
 
 import { type Clock, sleep } from "../../util/clock.ts";
-import { describeError, FlotillaError } from "../../util/error.ts";
+import { describeError, FlotillaError, hasCode } from "../../util/error.ts";
 import { hooksOf } from "../feature.ts";
 import { dropInPath, notesSetup, pathsIn, whileWriting } from "../lease/drop-in.ts";
 import { checkLoadedUnit } from "../lease/loaded-unit.ts";
@@ -361,7 +361,7 @@ async function explainBusy(link: MachineLink, unit: string, error: unknown): Pro
 
 /** A unit that systemd does not know needs no stop. */
 function doneIfUnknown(error: unknown): JobResult {
-  if (error instanceof FlotillaError && error.code === "systemd-no-such-unit") return "done";
+  if (hasCode(error, "systemd-no-such-unit")) return "done";
   throw error;
 }
 

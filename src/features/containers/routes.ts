@@ -7,7 +7,7 @@ import type { MachineRecord } from "../../core/cluster/state.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { overSsh } from "../../core/machine/ssh/ssh.ts";
 import { attachmentBytesMax, attachmentsMax } from "../../core/unit/attachment.ts";
-import { describeError, FlotillaError } from "../../util/error.ts";
+import { describeError, FlotillaError, hasCode } from "../../util/error.ts";
 import { equivalentText, inKnownOrder } from "./decisions/order.ts";
 import { isQuadlet, parseGenerated, type QuadletFile, serviceOf, unitOfGenerated } from "./options.ts";
 import { imageRoute, pullPolicyRoutes } from "./routes/image.ts";
@@ -100,7 +100,7 @@ export async function generateOn(
     } catch (error) {
       if (error instanceof FlotillaError && error.code.startsWith("quadlet-")) throw error;
       reasons.push(`${address}: ${describeError(error)}`);
-      isUnknown ||= !(error instanceof FlotillaError && error.code === "podman-too-old");
+      isUnknown ||= !hasCode(error, "podman-too-old");
     }
   }
   throw new FlotillaError(

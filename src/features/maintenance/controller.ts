@@ -14,7 +14,7 @@ import { hostOf } from "../../core/raft/address.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { movingTo } from "../../core/schedule/wanted.ts";
 import { sleep } from "../../util/clock.ts";
-import { describeError, FlotillaError } from "../../util/error.ts";
+import { describeError, FlotillaError, hasCode } from "../../util/error.ts";
 import { primaryUnitOf } from "../datasets/options/replica-set.ts";
 import { machineOfPrimary } from "../datasets/state/replica-set.ts";
 import { assignedInGroup, mustLeave, switchingOver } from "../replica-sets/decisions/hooks.ts";
@@ -129,7 +129,7 @@ function createDrains(context: Leader): Drains {
     } catch (error) {
       if (signal.aborted) return;
       // Another try would take minutes, and hide the reason meanwhile.
-      const isTooSlow = error instanceof FlotillaError && error.code === "move-too-slow";
+      const isTooSlow = hasCode(error, "move-too-slow");
       hold(isTooSlow ? `${error.message}; ${error.hint}` : describeError(error), isTooSlow);
     }
   };

@@ -7,7 +7,7 @@ import { createQueue, type Part } from "../../core/leader/queue.ts";
 import type { MachineLink } from "../../core/machine/link.ts";
 import { wantedOn } from "../../core/reconcile/wanted.ts";
 import { definitionOn } from "../../core/schedule/view.ts";
-import { FlotillaError } from "../../util/error.ts";
+import { hasCode } from "../../util/error.ts";
 import { DRAIN_MS } from "../rollouts/decisions/hooks.ts";
 import {
   describeUpstreams,
@@ -137,7 +137,7 @@ function createUpstreams(leader: Leader): Upstreams {
       written.set(key, file);
       draining.set(key, { units, untilMs: Number.POSITIVE_INFINITY });
       await link.setUpstreams(unit, file.text, authority).catch((error: unknown) => {
-        setOutdated(key, error instanceof FlotillaError && error.code === "reload-failed");
+        setOutdated(key, hasCode(error, "reload-failed"));
         draining.delete(key);
         throw error;
       });

@@ -8,7 +8,7 @@ import type { ConnectedMachine, ScriptHooks } from "../../core/reconcile/hooks.t
 import type { View } from "../../core/schedule/view.ts";
 import { isBind, isNetworkMount, type Mount } from "../../core/unit/mount.ts";
 import { type GivenFile, parseUnitWith, type Unit } from "../../core/unit/unit.ts";
-import { describeError, FlotillaError } from "../../util/error.ts";
+import { describeError, FlotillaError, hasCode } from "../../util/error.ts";
 import { scriptVersion, shellScript } from "../../util/shell-script.ts";
 import { mountOfVolume, storageAsserts } from "./decisions.ts";
 import { attachUnitName, type Driver, volumeDirectory, volumeOfUnit } from "./options.ts";
@@ -218,7 +218,7 @@ export async function callDriver(
     return interpretCall(await runDriver(connection, call.verb, question, more), question, call);
   } catch (error) {
     if (call.verb === "detach") return { kind: "unknown" };
-    const isInvalid = error instanceof FlotillaError && error.code === "output-too-long";
+    const isInvalid = hasCode(error, "output-too-long");
     return isInvalid
       ? { kind: "failed", code: "driver-failed", message: describeError(error) }
       : { kind: "unable" };

@@ -134,7 +134,7 @@ const pythonTypes = {
 const distinct = (items: readonly unknown[]): unknown[] =>
   items.filter((item, index) => !contains(items.slice(0, index), item));
 
-/** In a .j2 file, this is the filter `quote`. */
+/** In a .j2 file, this is the filter `quote`. It writes an apostrophe as Ansible does, unlike the quoting of our own commands. */
 export const quoteForShell = (text: string): string =>
   /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'"'"'`)}'`;
 

@@ -2,7 +2,7 @@
 // result, they draw a warning.
 
 import nunjucks from "nunjucks";
-import { FlotillaError } from "../../util/error.ts";
+import { FlotillaError, hasCode } from "../../util/error.ts";
 import { boundedCall, type Callable, lookUp, standardFunctions } from "../sandbox.ts";
 import { isTable, textsIn, wasNull } from "../template.ts";
 import { Keywords, own } from "./calls.ts";
@@ -36,7 +36,7 @@ function attempt(work: () => unknown): unknown {
   try {
     return unboxed(work());
   } catch (error) {
-    if (error instanceof FlotillaError && error.code === "template-limit") throw error;
+    if (hasCode(error, "template-limit")) throw error;
     return error;
   }
 }

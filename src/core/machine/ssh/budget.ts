@@ -1,5 +1,5 @@
 import type { Clock } from "../../../util/clock.ts";
-import { describeError, FlotillaError } from "../../../util/error.ts";
+import { describeError, FlotillaError, hasCode } from "../../../util/error.ts";
 import type { ReachResult } from "../probes/ssh-port.ts";
 import type { Target } from "./ssh.ts";
 
@@ -96,7 +96,7 @@ export function createBudget(clock: Clock): Budget {
         account.failing = account.epoch = undefined;
         return done;
       } catch (error) {
-        if (error instanceof FlotillaError && error.code === "aborted") throw error;
+        if (hasCode(error, "aborted")) throw error;
         const { sinceMs = clock.now(), count = 0 } = account.failing ?? {};
         account.failing = { sinceMs, count: count + 1, error };
         note(account, resultOf(error));
@@ -136,7 +136,7 @@ function resultOf(error: unknown): ReachResult {
 export const isSilence = (error: unknown): boolean => resultOf(error) === "silence";
 
 function explainPacing(error: unknown): unknown {
-  if (!(error instanceof FlotillaError && error.code === "machine-unreachable")) return error;
+  if (!hasCode(error, "machine-unreachable")) return error;
   const causes = "sshd is down, or a rate limit (ufw limit, fail2ban, MaxStartups) rejects this member";
   return new FlotillaError(error.code, `${error.message}; ${causes}, so retries are slowed down`, {
     at: error.at,

@@ -1,7 +1,7 @@
 import type { Duplex, Readable } from "node:stream";
 import type { ClientChannel, SFTPWrapper } from "ssh2";
 import { sleep } from "../../../util/clock.ts";
-import { FlotillaError } from "../../../util/error.ts";
+import { FlotillaError, hasCode } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import { scaleTimeout, withDeadline } from "./lifetime.ts";
 import { asRoot, type LoginOutput, loginCommand, skipLoginOutput } from "./shell.ts";
@@ -143,7 +143,7 @@ export async function openBusChannel(connection: Connection): Promise<Duplex | C
       return await openSocket(connection, privateSocket);
     } catch (error) {
       // Hardened machines forbid forwarding (AllowStreamLocalForwarding), or PID 1 does not listen just now.
-      if (!(error instanceof FlotillaError && error.code === "channel-refused")) throw error;
+      if (!hasCode(error, "channel-refused")) throw error;
     }
   }
   const channel = await openCommand(connection, asRoot(connection.user, bridgeCommand));

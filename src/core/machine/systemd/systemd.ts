@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { limitConcurrency } from "../../../util/concurrency.ts";
-import { FlotillaError } from "../../../util/error.ts";
+import { type FlotillaError, hasCode } from "../../../util/error.ts";
 import type { LoadedUnit } from "../../lease/loaded-unit.ts";
 import type { Bus } from "../dbus/bus.ts";
 import { messageBytesMax } from "../dbus/message.ts";
@@ -116,7 +116,7 @@ export async function openSystemd(bus: Bus, life: Lifetime): Promise<Systemd> {
     hasProcesses: async (unit) => {
       // A unit that systemd has forgotten had no processes.
       const [processes] = await list("GetUnitProcesses", unit).catch((error: unknown) => {
-        if (error instanceof FlotillaError && error.code === "systemd-no-such-unit") return [[]];
+        if (hasCode(error, "systemd-no-such-unit")) return [[]];
         throw error;
       });
       return Array.isArray(processes) && processes.length > 0;

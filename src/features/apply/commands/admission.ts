@@ -5,7 +5,7 @@ import { type Client, createClient } from "../../../api/client/client.ts";
 import { follow } from "../../../cli/follow.ts";
 import { debug, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
-import { describeError, FlotillaError } from "../../../util/error.ts";
+import { describeError, FlotillaError, hasCode } from "../../../util/error.ts";
 
 const POLL_MS = 500;
 /** Also the time limit of a renewal, so that a dead member is left before the leader gives up on the client. */
@@ -25,9 +25,6 @@ export interface Admission {
   /** Returns whether there were any. */
   awaitMigrations(): Promise<boolean>;
 }
-
-const hasCode = (error: unknown, code: string): error is FlotillaError =>
-  error instanceof FlotillaError && error.code === code;
 
 /** For a cluster that cannot admit applies yet, and for a caller who may not change anything. */
 export const withoutAdmission = (session: Session): Admission => ({

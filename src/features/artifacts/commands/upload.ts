@@ -2,7 +2,7 @@ import { type FileHandle, open } from "node:fs/promises";
 import type { MachineRef } from "../../../api/contract/common.ts";
 import { showProgress } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
-import { FlotillaError } from "../../../util/error.ts";
+import { FlotillaError, hasCode } from "../../../util/error.ts";
 import { PIECE_BYTES } from "../scripts/store.ts";
 
 /** The leader holds an answer while a machine is slow, or verifies the whole file. */
@@ -67,6 +67,6 @@ export async function upload(
 }
 
 function unlessLost(error: unknown): false {
-  if (error instanceof FlotillaError && error.code === "upload-lost") return false;
+  if (hasCode(error, "upload-lost")) return false;
   throw error;
 }

@@ -18,7 +18,7 @@ import { selectUnit } from "../../../cli/units/selection.ts";
 import { expectGoal } from "../../../cli/units/wait.ts";
 import { formatSize } from "../../../core/unit/values.ts";
 import { systemClock } from "../../../util/clock.ts";
-import { describeError, FlotillaError } from "../../../util/error.ts";
+import { describeError, FlotillaError, hasCode } from "../../../util/error.ts";
 import { isInSync } from "../decisions/replica-set.ts";
 import { chooseSnapshot } from "../decisions/restore.ts";
 import type { BackupAnswer, BackupRequest, RestoreIntoAnswer, RestoreIntoRequest } from "../routes/backup.ts";
@@ -483,8 +483,6 @@ function notSaved({ target, request }: Attempt, error: unknown): FlotillaError {
   return new FlotillaError("restore-not-saved", `${state}: ${describeError(error)}`, { hint });
 }
 
-const hasCode = (error: unknown, code: string): boolean =>
-  error instanceof FlotillaError && error.code === code;
 const isInterruption = (error: unknown): boolean => hasCode(error, "interrupted");
 
 /** After a failure or Ctrl-C in `work`, gives the target its data and its state back. `stops`: the work stops the target. */

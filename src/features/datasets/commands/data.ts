@@ -11,7 +11,7 @@ import { knownUnits } from "../../../cli/units/selection.ts";
 import { expectGoal } from "../../../cli/units/wait.ts";
 import { isUnitName } from "../../../core/unit/name.ts";
 import { formatSize, formatTimeSpan } from "../../../core/unit/values.ts";
-import { FlotillaError } from "../../../util/error.ts";
+import { FlotillaError, hasCode } from "../../../util/error.ts";
 import { poolDirectory } from "../options/data.ts";
 import type { DataDirectoryView, DatasetView } from "../routes/data.ts";
 import { syncVolumeProblems } from "../routes/volume-problems.ts";
@@ -211,7 +211,7 @@ async function remove(
 
 /** Every machine lists a directory on shared storage, and the first deletion removes it for all of them. */
 function unlessGone(error: unknown): void {
-  if (!(error instanceof FlotillaError && error.code === "directory-not-found")) throw error;
+  if (!hasCode(error, "directory-not-found")) throw error;
 }
 
 function allDirectories({ name, state, unchecked, directories }: DatasetView): DataDirectoryView[] {

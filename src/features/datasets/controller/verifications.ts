@@ -2,7 +2,7 @@ import type { CommandOf } from "../../../core/cluster/command.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
-import { FlotillaError } from "../../../util/error.ts";
+import { FlotillaError, hasCode } from "../../../util/error.ts";
 import { type DueVerification, decideVerification } from "../decisions/replication.ts";
 import { backupRolesOf, verifierOf } from "../decisions/spec.ts";
 import { type BackupOperation, snapshotsIn } from "../scripts/backup-commands.ts";
@@ -65,15 +65,13 @@ export async function recordVerification(
   return verified;
 }
 
-const hasCode = (error: unknown, code: string) => error instanceof FlotillaError && error.code === code;
-
 /**
  * Turns an error into a failed verification. The output of restic and of the check is omitted, because every user can read
  * events. @throws the error, if it is inconclusive
  */
 function failedVerification(error: unknown): VerificationResult {
   // The snapshot may have expired before its verification began.
-  const isInconclusive = ["backup-no-snapshot", "backup-interrupted"].some((code) => hasCode(error, code));
+  const isInconclusive = hasCode(error, "backup-no-snapshot", "backup-interrupted");
   if (!isInconclusive && error instanceof FlotillaError && /^(backup|restic)-/.test(error.code))
     return { snapshot: null, problem: error.message };
   throw error;

@@ -1,7 +1,7 @@
 import { closureOf } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
-import { FlotillaError } from "../../../util/error.ts";
+import { FlotillaError, hasCode } from "../../../util/error.ts";
 import type { BackupAnswer } from "../routes/backup.ts";
 import { type BackupRoles, backupRolesOf, snapshotSpecOf } from "./spec.ts";
 
@@ -44,7 +44,7 @@ export function restoreTargetOf(view: View, name: string): BackupRoles {
       );
     return roles;
   } catch (error) {
-    throw error instanceof FlotillaError && error.code === "backup-none" ? noDirectory() : error;
+    throw hasCode(error, "backup-none") ? noDirectory() : error;
   }
 }
 

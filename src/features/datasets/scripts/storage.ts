@@ -8,7 +8,7 @@ import { runScript } from "../../../core/machine/script.ts";
 import { asRoot } from "../../../core/machine/ssh/shell.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
 import { escapePath } from "../../../core/unit/name.ts";
-import { describeError, FlotillaError } from "../../../util/error.ts";
+import { describeError, FlotillaError, hasCode } from "../../../util/error.ts";
 import { shellScript, withDurableWrites } from "../../../util/shell-script.ts";
 import type { Grant } from "../decisions/replication.ts";
 import { poolDirectory } from "../options/data.ts";
@@ -169,7 +169,7 @@ export function watchPool(
 ): void {
   let isClosed = false;
   const onFailure = (error: unknown): PoolReport | undefined => {
-    if (observed.pool || (error instanceof FlotillaError && error.code === "pool-unreadable"))
+    if (observed.pool || hasCode(error, "pool-unreadable"))
       return { state: "unknown", error: describeError(error) };
     // A machine that is merely slow must not be said to have a pool.
     log("info", `could not look for a pool: ${describeError(error)}`, { machine: link.inventory.machineId });

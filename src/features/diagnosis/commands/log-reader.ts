@@ -1,7 +1,7 @@
 import type { Client, RequestArgument } from "../../../api/client/client.ts";
 import type { Session } from "../../../cli/session.ts";
 import { journalTailOf } from "../../../cli/units/failures.ts";
-import { FlotillaError } from "../../../util/error.ts";
+import { hasCode } from "../../../util/error.ts";
 import { createLineSplitter } from "../../../util/journal-entry.ts";
 import type { LogLine } from "../routes/contract.ts";
 
@@ -23,8 +23,7 @@ export async function readLogs(client: Client, query: LogsQuery): Promise<LogLin
 }
 
 /** A leader of release 0.7.0 or earlier serves only the whole journal. */
-export const isLeaderTooOld = (error: unknown): boolean =>
-  error instanceof FlotillaError && error.code === "version-too-old";
+export const isLeaderTooOld = (error: unknown): boolean => hasCode(error, "version-too-old");
 
 const LAST_LINES = 15;
 

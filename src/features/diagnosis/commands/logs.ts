@@ -15,7 +15,7 @@ import { printLines, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { expectNamed, shortUnitName, unitsNamed } from "../../../cli/units/selection.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
-import { describeError, FlotillaError } from "../../../util/error.ts";
+import { describeError, FlotillaError, hasCode } from "../../../util/error.ts";
 import type { LogLine } from "../routes/contract.ts";
 import { isLeaderTooOld, readLogs, streamLogs } from "./log-reader.ts";
 
@@ -120,16 +120,13 @@ async function readRecent(
         lines.map((line) => ({ ...line, machine })),
       );
     } catch (error) {
-      if (signal.aborted || isLeaderTooOld(error) || hasCode(error, /^forbidden$/)) throw error;
+      if (signal.aborted || isLeaderTooOld(error) || hasCode(error, "forbidden")) throw error;
       warnOf(machine, error);
     }
   };
   await Promise.all(sources.map(read));
   return recent;
 }
-
-const hasCode = (error: unknown, code: RegExp): boolean =>
-  error instanceof FlotillaError && code.test(error.code);
 
 /** Follows units on one machine. After any interruption it resumes behind the last line, so that none is lost or repeated. */
 async function followSource(
@@ -181,7 +178,7 @@ async function followSource(
       waitMs = RETRY_MS;
       await streamLogs(client, query(true), accept);
     } catch (error) {
-      if (signal.aborted || hasCode(error, /^(unit|machine)-not-found$/)) return;
+      if (signal.aborted || hasCode(error, "unit-not-found", "machine-not-found")) return;
       if (isPassing(error, true)) continue;
       if (!hasWarned) warnOf(machine, error);
       [hasWarned, waitMs] = [true, MACHINE_RETRY_MS];
