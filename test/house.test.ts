@@ -73,7 +73,7 @@ test("the roles of features import one way", () => {
 });
 
 const layerOf = (file: string): number =>
-  features.findIndex(({ name }) => file.startsWith(`features/${name}/`));
+  features.findIndex(({ name }) => file.startsWith(name === "compat" ? "compat/" : `features/${name}/`));
 
 test("a feature imports values only from the features before it, also on demand", () => {
   const loadedBy = (file: string): string[] => {

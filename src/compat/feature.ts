@@ -1,6 +1,6 @@
 import type { Feature } from "../core/feature.ts";
 
-/** What exists only for fleet and for earlier releases. */
+/** fleet's interfaces, and conversions for earlier releases. */
 export const compat: Feature = {
   name: "compat",
   routes: () => import("./fleet/routes.ts"),

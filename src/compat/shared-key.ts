@@ -1,5 +1,7 @@
 // Units that replicate with follow=FILE use a key that root of every machine accepts.
 
+import { knownFault } from "../features/datasets/decisions/known-faults.ts";
+
 const btrfsKey = /(?<=^Environment=BACKUP_KEY=%t\/flotilla-files\/%n\/)\S+/m;
 const resticKey = /(?<= -i '\$BACKUP_FILES\/)[^']+(?=' -o BatchMode=yes -o HostKeyAlias=copy )/;
 
@@ -31,3 +33,9 @@ export function withManagedKey(unitText: string, key: string): string {
     .replace(/^Secret=/m, "ReplicationKey=yes\nSecret=")
     .replace(/^Secret=(.*)\n/gm, withoutKey);
 }
+
+/** The worst fault of a backup or restore unit that `flotillactl backup upgrade` fixes. */
+export const upgradableFault = (unitText: string): string | undefined =>
+  knownFault(unitText) ??
+  (sharedKeyOf(unitText) &&
+    "the shared replication key lets root on any one machine log in as root on all machines");

@@ -1,4 +1,4 @@
-import { upgradableFault } from "../../compat/known-faults.ts";
+import { upgradableFault } from "../../compat/shared-key.ts";
 import { callByAddress, givenName, nameMachines } from "../../core/cluster/machine-names.ts";
 import { awaitedMachines } from "../../core/cluster/restore.ts";
 import type { ClusterState, MachineRecord, Placement, UnitRecord } from "../../core/cluster/state.ts";

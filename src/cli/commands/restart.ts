@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import type { UnitView } from "../../api/contract/unit.ts";
-import { expectRollouts } from "../../compat/commands/earlier-members.ts";
+import { expectRollouts } from "../../features/rollouts/commands/earlier-members.ts";
 import { completeRollout } from "../../features/rollouts/commands/follow.ts";
 import { addWaitOptions, isPatient, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
 import { tellOnInterrupt } from "../exit.ts";

@@ -1,11 +1,11 @@
 import { dirname, join } from "node:path";
 import type { Command } from "commander";
 import type { DesiredState, SubmitAnswer } from "../../api/contract/unit.ts";
-import { expectRollouts } from "../../compat/commands/earlier-members.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { otherMembersOf } from "../../features/containers/commands/compose-project.ts";
 import { isContainer, isQuadlet } from "../../features/containers/options.ts";
 import { expandReplicaSets, tellFindings } from "../../features/replica-sets/commands/replica-set.ts";
+import { expectRollouts } from "../../features/rollouts/commands/earlier-members.ts";
 import { completeRollout } from "../../features/rollouts/commands/follow.ts";
 import { snapshotBeforeRelease } from "../../features/rollouts/commands/release-snapshot.ts";
 import { FlotillaError } from "../../util/error.ts";

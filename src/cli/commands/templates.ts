@@ -4,7 +4,6 @@ import { chmod, chown, mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import type { Command } from "commander";
-import { withEarlierHashes, withoutEarlierHashes } from "../../compat/earlier-rendering.ts";
 import { parseUnit } from "../../core/unit/unit.ts";
 import type { RenderedUnit } from "../../template/render.ts";
 import type { Rendering } from "../../template/settings.ts";
@@ -14,6 +13,7 @@ import { FlotillaError } from "../../util/error.ts";
 import { exitCodes, usageError } from "../exit.ts";
 import { unifiedDiff } from "../output/diff.ts";
 import { print, printJson, printLines, tell } from "../output/terminal.ts";
+import { withEarlierHashes, withoutEarlierHashes } from "../units/earlier-rendering.ts";
 import { readText } from "../units/local-unit.ts";
 
 const filterHelp = `

@@ -1,12 +1,12 @@
 import { dataRollbackHint, statusOn } from "../../api/contract/health.ts";
 import type { Reason, UnitView } from "../../api/contract/unit.ts";
-import { machineOfRollback } from "../../compat/commands/earlier-sentences.ts";
 import { describeFailedStart } from "../../core/unit/status.ts";
 import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";
 import { adviceOn } from "../../features/volumes/commands/advice.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { callMachine } from "../machines/names.ts";
 import type { Session } from "../session.ts";
+import { machineOfRollback } from "./earlier-sentences.ts";
 import type { UnitFailure } from "./wait.ts";
 
 /** The number of failed units whose journals are shown, and the number of lines for each. */

@@ -1,10 +1,10 @@
 import type { Client } from "../../api/client/client.ts";
 import type { SubmitAnswer, SubmitRequest, UnitView } from "../../api/contract/unit.ts";
-import { newerRenderingNote, readAsEarlier, withKeptStamp } from "../../compat/earlier-rendering.ts";
 import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";
 import { FlotillaError } from "../../util/error.ts";
 import type { UnitArgument } from "../arguments/unit-args.ts";
 import { tell } from "../output/terminal.ts";
+import { newerRenderingNote, readAsEarlier, withKeptStamp } from "./earlier-rendering.ts";
 import { instanceOf, type LocalUnit, readLocalUnit, readText } from "./local-unit.ts";
 import { hintFor } from "./selection.ts";
 

@@ -1,11 +1,11 @@
 import { statusOn } from "../../api/contract/health.ts";
 import type { Observed, Reason, UnitView } from "../../api/contract/unit.ts";
-import { awaitedUnitOf } from "../../compat/commands/earlier-sentences.ts";
 import { holdsMs } from "../../core/unit/status.ts";
 import { sleep } from "../../util/clock.ts";
 import { showProgress } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
 import { awaitsCheck, createCheckReporter } from "./checks.ts";
+import { awaitedUnitOf } from "./earlier-sentences.ts";
 import { throwOnFailures } from "./failures.ts";
 
 /** What a command waits for: fleet's three states, a stop, or the end of a destroyed unit. */

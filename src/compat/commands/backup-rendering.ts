@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { parseUnitFile } from "../../core/unit/file.ts";
 import { unitHash } from "../../core/unit/unit.ts";
 import { splitWords } from "../../core/unit/values.ts";
+import { isBtrfsBackup } from "../../features/datasets/decisions/known-faults.ts";
 import { btrfsScript } from "../../features/datasets/scripts/program.ts";
 import { findShippedDirectory } from "../../template/find.ts";
 import { renderTemplate } from "../../template/render.ts";
@@ -10,7 +11,6 @@ import type { Settings } from "../../template/template.ts";
 import { parseTemplate } from "../../template/template.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { parseToml } from "../../util/toml.ts";
-import { isBtrfsBackup } from "../known-faults.ts";
 import { type ReleasedFiles, readReleases } from "../released-templates.ts";
 
 /**

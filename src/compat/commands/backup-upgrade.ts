@@ -9,10 +9,10 @@ import { selectUnits } from "../../cli/units/selection.ts";
 import { expectGoal } from "../../cli/units/wait.ts";
 import { DEFAULT_S } from "../../features/datasets/commands/backup.ts";
 import { requestDataUpgrade } from "../../features/datasets/commands/data.ts";
+import { isBtrfsBackup, knownFault } from "../../features/datasets/decisions/known-faults.ts";
 import { isDerived } from "../../features/datasets/options/data.ts";
-import { FlotillaError } from "../../util/error.ts";
-import { isBtrfsBackup, knownFault, upgradableFault } from "../known-faults.ts";
-import { sharedKeyOf, withManagedKey } from "../shared-key.ts";
+import { FlotillaError, hasCode } from "../../util/error.ts";
+import { sharedKeyOf, upgradableFault, withManagedKey } from "../shared-key.ts";
 
 interface UpgradeOptions {
   readonly timeout: number;
@@ -125,7 +125,7 @@ async function check(client: Client, service: string, explicit: readonly Faulty[
     for (const warning of warnings) tell(`Warning: ${service}: ${warning}`);
   } catch (error) {
     // A leader of release 0.6.0 does not know dryRun.
-    if (!(error instanceof FlotillaError && error.code === "request-invalid")) throw error;
+    if (!hasCode(error, "request-invalid")) throw error;
     tell(`Warning: ${service}: the leader is too old to check the upgrade beforehand`);
   }
 }

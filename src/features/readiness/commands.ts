@@ -8,6 +8,7 @@ import { askForMachine, callMachine, formatMachine } from "../../cli/machines/na
 import { output, showProgress, tell } from "../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../cli/session.ts";
 import { awaitsCheck, describeCheck, runCheck } from "../../cli/units/checks.ts";
+import { basisOf, wasMovedManually } from "../../cli/units/earlier-sentences.ts";
 import {
   expandProjects,
   isProjectService,
@@ -15,7 +16,6 @@ import {
   selectUnit,
   shortUnitName,
 } from "../../cli/units/selection.ts";
-import { basisOf, wasMovedManually } from "../../compat/commands/earlier-sentences.ts";
 import { formatSize, formatTimeSpan } from "../../core/unit/values.ts";
 import { describeError } from "../../util/error.ts";
 import { isProject, otherMembersOf } from "../containers/commands/compose-project.ts";

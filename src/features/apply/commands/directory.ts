@@ -9,10 +9,14 @@ import {
   renderUnitArgument,
   type UnitArgument,
 } from "../../../cli/arguments/unit-args.ts";
+import {
+  isEarlierRendering,
+  withEarlierMembership,
+  withStamp,
+} from "../../../cli/units/earlier-rendering.ts";
 import { type LocalUnit, readDropIns, readLocalUnit, readText } from "../../../cli/units/local-unit.ts";
 import type { Warning } from "../../../cli/units/resolve.ts";
 import { isGlob } from "../../../cli/units/selection.ts";
-import { isEarlierRendering, withEarlierMembership, withStamp } from "../../../compat/earlier-rendering.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { isJinjaFile, isTemplateFile } from "../../../template/file-name.ts";
 import { findShippedDirectory } from "../../../template/find.ts";

@@ -1,7 +1,7 @@
 import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
+import { newerRenderingNote, withEarlierScripts } from "../../../cli/units/earlier-rendering.ts";
 import { type KnownUnit, submissionOf, type Warning } from "../../../cli/units/resolve.ts";
-import { newerRenderingNote, withEarlierScripts } from "../../../compat/earlier-rendering.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { checkLocalArtifacts } from "../../artifacts/commands/check.ts";
 import { rethrowFor } from "../../containers/decisions/compose/hints.ts";

@@ -1,5 +1,5 @@
-import { isReleasedComposeScript } from "../../../compat/released-programs.ts";
 import { shellScript } from "../../../util/shell-script.ts";
+import { programHash } from "../../datasets/scripts/released-programs.ts";
 
 const parts = [
   "util/durable.sh",
@@ -23,6 +23,12 @@ export const composeScript = (): string => (script ??= parts.map((path) => shell
 export const placeholderScript = (): string =>
   shellScript("features/containers/scripts/compose-placeholder.sh");
 
+const releasedScripts = [
+  "3983ceb743feabfd", // 0.6.0
+  "534023738694739d", // 0.7.0
+  "c2e59e3e5e6ce553", // 0.8.0
+];
+
 /** Whether this is the script of some release, or the placeholder, as opposed to one that the user has edited. */
 export const isShippedScript = (text: string): boolean =>
-  text === placeholderScript() || text === composeScript() || isReleasedComposeScript(text);
+  text === placeholderScript() || text === composeScript() || releasedScripts.includes(programHash(text));

@@ -1,10 +1,10 @@
-import { upgradeComposeUnit } from "../../../compat/compose-generations.ts";
 import type { UnitRecord } from "../../../core/cluster/state.ts";
 import { withConditionalRemoval } from "../../../core/lease/drop-in.ts";
 import type { Attachment } from "../../../core/unit/attachment.ts";
 import { scriptVersion } from "../../../util/shell-script.ts";
 import type { Image } from "../options.ts";
 import { composeScript, isShippedScript } from "./compose.ts";
+import { upgradeComposeUnit } from "./compose-generations.ts";
 
 /**
  * Gives a Compose container the current script, unless the user has edited the stored one. The result is not stored, so an upgrade

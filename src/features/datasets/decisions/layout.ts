@@ -1,4 +1,3 @@
-import { knownFault } from "../../../compat/known-faults.ts";
 import { introducedIn, supports } from "../../../core/format.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
@@ -9,6 +8,7 @@ import { instancesOf } from "../options/replica-set.ts";
 import type { DatasetPaths, NewestData } from "../state/dataset.ts";
 import { machineOfPrimary } from "../state/replica-set.ts";
 import { declaredPaths } from "./data-loss.ts";
+import { knownFault } from "./known-faults.ts";
 import { directoriesOf, savedDirectories, withoutPrivate } from "./saved-directories.ts";
 import { derivedLayoutOf } from "./spec.ts";
 

@@ -1,10 +1,10 @@
-import { replacementOf } from "../../../compat/released-programs.ts";
 import type { UnitRecord } from "../../../core/cluster/state.ts";
 import { type Attachment, wholeText } from "../../../core/unit/attachment.ts";
 import { parseUnitWith, type Unit } from "../../../core/unit/unit.ts";
 import { scriptVersion } from "../../../util/shell-script.ts";
 import { isDerived } from "../options/data.ts";
 import { btrfsScript, programLines, programText } from "./program.ts";
+import { replacementOf } from "./released-programs.ts";
 
 // The leader installs the programs of backup and restore units beside their other files. They are not stored, so an upgrade
 // replaces them without a new definition, which would restart the service. A run that is under way may execute its remaining steps

@@ -5,9 +5,9 @@ import { callMachine } from "../../../cli/machines/names.ts";
 import { print } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { createCheckReporter } from "../../../cli/units/checks.ts";
+import { sharesFailure } from "../../../cli/units/earlier-sentences.ts";
 import { throwOnFailures } from "../../../cli/units/failures.ts";
 import { failuresAmong, type UnitFailure } from "../../../cli/units/wait.ts";
-import { sharesFailure } from "../../../compat/commands/earlier-sentences.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { RolloutView } from "../routes/hooks.ts";
 

@@ -6,8 +6,8 @@ import { formatTable } from "../../../cli/output/table.ts";
 import { muffle, print, printJson, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { expandProjects } from "../../../cli/units/selection.ts";
-import { expectRollouts } from "../../../compat/commands/earlier-members.ts";
 import type { RolloutView } from "../routes/hooks.ts";
+import { expectRollouts } from "./earlier-members.ts";
 import { describeActivity, followRollout, isInProgress } from "./follow.ts";
 
 interface StatusOptions {

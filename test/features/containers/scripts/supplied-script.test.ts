@@ -1,9 +1,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { programHash } from "../../../../src/compat/released-programs.ts";
 import type { UnitRecord } from "../../../../src/core/cluster/state.ts";
 import { composeScript, placeholderScript } from "../../../../src/features/containers/scripts/compose.ts";
 import { withSuppliedScript } from "../../../../src/features/containers/scripts/supplied-script.ts";
+import { programHash } from "../../../../src/features/datasets/scripts/released-programs.ts";
 import { releasedComposeScript } from "../../../released/compose-script.ts";
 import { releasesWith } from "../../../released/release.ts";
 
@@ -14,7 +14,7 @@ test("the placeholder and the script of every release are replaced", () => {
   const released = releasesWith("compose-render.tar.gz").map(releasedComposeScript);
   for (const text of [placeholderScript(), ...released]) {
     const { files, filesVersion } = withSuppliedScript(recordWith(text), undefined);
-    assert.ok(files[0].text === composeScript(), `add ${programHash(text)} to released-programs.ts`);
+    assert.ok(files[0].text === composeScript(), `add ${programHash(text)} to releasedScripts in compose.ts`);
     assert.is.not(filesVersion, 1);
   }
 });

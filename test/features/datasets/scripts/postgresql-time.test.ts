@@ -2,7 +2,7 @@ import "../../../features.ts";
 import { execFileSync } from "node:child_process";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { knownFault } from "../../../../src/compat/known-faults.ts";
+import { knownFault } from "../../../../src/features/datasets/decisions/known-faults.ts";
 import { programScripts } from "../../../../src/features/datasets/scripts/program.ts";
 import { renderArgument } from "../../../../src/template/settings.ts";
 

@@ -2,7 +2,6 @@ import "../../../features.ts";
 import { readFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { programHash, replacementOf } from "../../../../src/compat/released-programs.ts";
 import { readReleases } from "../../../../src/compat/released-templates.ts";
 import { parseUnitWith } from "../../../../src/core/unit/unit.ts";
 import { kindNames } from "../../../../src/features/datasets/options/kinds.ts";
@@ -14,6 +13,7 @@ import {
   programs,
   programText,
 } from "../../../../src/features/datasets/scripts/program.ts";
+import { programHash, replacementOf } from "../../../../src/features/datasets/scripts/released-programs.ts";
 import {
   commitsSnapshots,
   embeddedProgram,

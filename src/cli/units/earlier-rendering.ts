@@ -1,12 +1,12 @@
 import { basename } from "node:path";
-import type { UnitView } from "../api/contract/unit.ts";
-import type { UnitArgument } from "../cli/arguments/unit-args.ts";
-import { type LocalUnit, readLocalUnit, readText } from "../cli/units/local-unit.ts";
-import { hasSameValues, parseUnitFile } from "../core/unit/file.ts";
-import { type GivenFile, parseUnit, unitHash } from "../core/unit/unit.ts";
-import { projectOf, withoutMembership } from "../features/containers/options/compose.ts";
-import { isQuadlet } from "../features/containers/options.ts";
-import { isShippedScript } from "../features/containers/scripts/compose.ts";
+import type { UnitView } from "../../api/contract/unit.ts";
+import { hasSameValues, parseUnitFile } from "../../core/unit/file.ts";
+import { type GivenFile, parseUnit, unitHash } from "../../core/unit/unit.ts";
+import { projectOf, withoutMembership } from "../../features/containers/options/compose.ts";
+import { isQuadlet } from "../../features/containers/options.ts";
+import { isShippedScript } from "../../features/containers/scripts/compose.ts";
+import type { UnitArgument } from "../arguments/unit-args.ts";
+import { type LocalUnit, readLocalUnit, readText } from "./local-unit.ts";
 
 // An upgrade changes the shipped templates and units. A command that the user has not changed must neither fail nor restart a
 // service because of that.
@@ -120,8 +120,8 @@ async function earlierScripts(
 /** The released versions of a shipped file, provided that `text` is its current version. */
 async function earlierVersions(path: string, text: string): Promise<string[]> {
   const [{ isShippedFile }, { readReleases }] = await Promise.all([
-    import("../template/find.ts"),
-    import("./released-templates.ts"),
+    import("../../template/find.ts"),
+    import("../../compat/released-templates.ts"),
   ]);
   return (await isShippedFile(path, text))
     ? (await readReleases()).flatMap((release) => release[path] ?? [])

@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 
 /**
  * The backup programs that releases from 0.6.0 on have stored in units, by hash, each with the file that replaces it. The units of
- * earlier releases lack settings that the present programs need: see known-faults.ts.
+ * earlier releases lack settings that the present programs need: see decisions/known-faults.ts.
  */
 const replacements: ReadonlyMap<string, string> = new Map([
   // 0.6.0
@@ -103,11 +103,3 @@ export const programHash = (text: string): string =>
 
 /** The file that replaces a stored program. A program that the user has edited has none. */
 export const replacementOf = (text: string): string | undefined => replacements.get(programHash(text));
-
-const composeScripts = [
-  "3983ceb743feabfd", // 0.6.0
-  "534023738694739d", // 0.7.0
-  "c2e59e3e5e6ce553", // 0.8.0
-];
-
-export const isReleasedComposeScript = (text: string): boolean => composeScripts.includes(programHash(text));

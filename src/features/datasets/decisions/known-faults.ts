@@ -1,5 +1,3 @@
-import { sharedKeyOf } from "./shared-key.ts";
-
 /** Matches a text that has every one of `present` and not `absent`. */
 const having =
   (present: readonly (string | RegExp)[], absent?: string) =>
@@ -53,9 +51,3 @@ export const isBtrfsBackup = having([/^ExecStart=\/bin\/bash \$\{?BACKUP_SCRIPT\
 /** The fault in the scripts of a backup or restore unit. */
 export const knownFault = (unitText: string): string | undefined =>
   faults.find(([isFaulty]) => isFaulty(unitText))?.[1];
-
-/** The worst fault of a backup or restore unit that `flotillactl backup upgrade` fixes. */
-export const upgradableFault = (unitText: string): string | undefined =>
-  knownFault(unitText) ??
-  (sharedKeyOf(unitText) &&
-    "the shared replication key lets root on any one machine log in as root on all machines");

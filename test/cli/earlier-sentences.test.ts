@@ -1,10 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import {
-  awaitedUnitOf,
-  machineOfRollback,
-  sharesFailure,
-} from "../../../src/compat/commands/earlier-sentences.ts";
+import { awaitedUnitOf, machineOfRollback, sharesFailure } from "../../src/cli/units/earlier-sentences.ts";
 
 const observed = [1, 2].map((n) => ({ machine: { id: `m${n}`, address: `192.0.2.${n}` } }));
 const sentence = { reason: "a.service failed on 192.0.2.2: systemd reports" };

@@ -1,6 +1,6 @@
-import type { Client } from "../../api/client/client.ts";
-import { supports } from "../../core/format.ts";
-import { FlotillaError } from "../../util/error.ts";
+import type { Client } from "../../../api/client/client.ts";
+import { supports } from "../../../core/format.ts";
+import { FlotillaError } from "../../../util/error.ts";
 
 /** Whether the members drive rollouts. Until all of them are upgraded, they do not. */
 export const canRoll = async (client: Client): Promise<boolean> =>

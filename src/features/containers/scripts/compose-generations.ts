@@ -1,7 +1,7 @@
 // Compose containers of earlier generations lack lines that the conversion writes today. They get them on the machines, because a
 // new definition would restart them.
 
-import { dataDirectoryOf, recordedGeneration } from "../features/containers/options/compose.ts";
+import { dataDirectoryOf, recordedGeneration } from "../options/compose.ts";
 
 const RUNTIME = "%t/flotilla-compose/";
 const WORD = /"(?:\\.|[^"\\])*"|\S+/g;

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { upgradeComposeUnit } from "../../src/compat/compose-generations.ts";
+import { upgradeComposeUnit } from "../../../../src/features/containers/scripts/compose-generations.ts";
 
 const data = "/var/lib/flotilla-compose/shop/volumes";
 const step = "ExecStartPre=/bin/sh %t/flotilla-files/%n/shop.prepare.sh";
