@@ -19,6 +19,23 @@ test("a command replaces only its own figures, and names its host only there", (
   );
 });
 
+test("measurements get two significant digits, but labels and counts stay", () => {
+  for (const [measured, shown] of [
+    ["4977 ms (912–12000)", "5.0 s (0.91–12)"],
+    ["120.3% (76.22–173.8)", "120% (76–170)"],
+    ["0.9163 times", "0.92 times"],
+    ["49.8, 0.0, 0.3 s", "50, 0.0, 0.3 s"],
+    ["781 ms", "780 ms"],
+    ["123", "123"],
+  ]) {
+    const rows = [
+      ["Size", "256 MB"],
+      ["128 MB", measured],
+    ];
+    assert.match(withTable(page(old, old), "a", "here", rows), `256 MB |\n|---|---|\n| 128 MB | ${shown} |`);
+  }
+});
+
 test("words select the commands to record", () => {
   assert.equal(chooseCommands(page(old, old), []), ["a", "a b"]);
   assert.equal(chooseCommands(page(old, old), ["b"]), ["a b"]);

@@ -12,15 +12,31 @@ const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const PAGE = `${ROOT}docs/reference/benchmarks.md`;
 /** A caption, which names the command, release and host, and the tables below it. */
 const BLOCK = /^`npx just (.+)` \(.+\):\n(?:\n(?:\|.*\n)+)*/gm;
+const NUMBER = /\d+(?:\.\d+)?/g;
 const IDLE_SHARE = 0.85;
 const IDLE_SAMPLES = 30;
+
+/** Pads no value with zeros that were not measured. */
+function twoDigits(value: string): string {
+  if (value.replace(/^[0.]+|\./g, "").length <= 2) return value;
+  const rounded = Number(value).toPrecision(2);
+  return rounded.includes("e") ? String(Number(rounded)) : rounded;
+}
+
+/** A few runs support only two significant digits. A count, which has no unit, stays exact. */
+function roundCell(cell: string): string {
+  if (/^\d+$/.test(cell)) return cell;
+  if (!/^\d{4,}(\.\d+)? ms/.test(cell)) return cell.replace(NUMBER, twoDigits);
+  return cell.replace(" ms", " s").replace(NUMBER, (ms) => twoDigits((Number(ms) / 1000).toFixed(3)));
+}
 
 const formatRows = (rows: Rows): string =>
   rows
     .map((row, index) => {
       if (row.length === 0) return "\n";
       const isHeader = !rows[index - 1]?.length;
-      return `| ${row.join(" | ")} |\n${isHeader ? `${"|---".repeat(row.length)}|\n` : ""}`;
+      const cells = isHeader ? row : [row[0], ...row.slice(1).map(roundCell)];
+      return `| ${cells.join(" | ")} |\n${isHeader ? `${"|---".repeat(row.length)}|\n` : ""}`;
     })
     .join("");
 
