@@ -19,7 +19,7 @@ export interface ReachabilityCheck {
 export interface ReachabilityOptions {
   readonly context: LeaderContext;
   readonly replica: Pick<Replica, "handedOverAtMs">;
-  readonly consensus: Pick<Consensus, "id" | "members" | "health" | "transferLeadership">;
+  readonly consensus: Pick<Consensus, "id" | "members" | "health" | "probePaths" | "transferLeadership">;
   /** Whether the machine's controller is ready. */
   readonly isReady: (machine: string) => boolean;
   /** Called when there are new reports about these machines. */
@@ -48,6 +48,12 @@ export function createReachabilityCheck(options: ReachabilityOptions): Reachabil
     !isReady(id) && context.controllers.get(id)?.obeysSinceMs === undefined;
   const isDue = (id: string): boolean =>
     isAway(id) && clock.now() - (checkedAtMs.get(id) ?? Number.NEGATIVE_INFINITY) >= CHECK_AGAIN_MS;
+  const probe = async (away: readonly string[]): Promise<ReachReport | undefined> => {
+    const report = (await reach(away, [self], reachLimitMs(view.state.lease) * OWN_LIMIT)).get(self);
+    // A link that drops only large packets breaks connections, but passes probes and heartbeats.
+    if (away.some((id) => isHeard(report, id))) await consensus.probePaths();
+    return report;
+  };
   const check = async (): Promise<void> => {
     const away = [...view.state.machines.keys()].filter(isAway);
     const beganMs = clock.now();
@@ -59,12 +65,12 @@ export function createReachabilityCheck(options: ReachabilityOptions): Reachabil
     });
     const isUseful = () => [...reports.values()].some((report) => away.some((id) => isServed(report, id)));
     const [mine] = await Promise.all([
-      reach(away, [self], reachLimitMs(view.state.lease) * OWN_LIMIT),
+      probe(away),
       // A member on the lost machine answers late or not at all.
       settledOr(asking, isUseful),
     ]);
-    // If the machine answers this leader in any way, the leader's own network is not the problem.
-    const lost = away.filter((id) => isAway(id) && !isHeard(mine.get(self), id));
+    // If the machine answers this leader in any way, another member's probe shows no advantage.
+    const lost = away.filter((id) => isAway(id) && !isHeard(mine, id));
     const candidates = others
       .filter(({ id, isVoter }) => isVoter && consensus.health(id)?.status === "up")
       .map(({ id }) => id)

@@ -65,6 +65,8 @@ export interface Consensus {
    * Rejects with "not-leader" otherwise.
    */
   confirmLeadership(): Promise<{ readonly term: number; readonly index: number }>;
+  /** Sends full-sized packets to the followers and back. A leader whose paths drop them loses its leadership (raft.md, rule 11). */
+  probePaths(): Promise<void>;
   /** When this member last had the newest state, or heard its leader, by its own clock; undefined: not since it started. */
   currentAtMs(): number | undefined;
   /** Calls `listener` at every change of role, term or leader. */

@@ -5,6 +5,9 @@ import { additionOf, healthOf, promotionOf, removalOf, successor, transferFailed
 import { notLeader } from "./proposals.ts";
 import type { Core } from "./ready.ts";
 
+/** Fills a jumbo frame. Followers of every release return the context of a heartbeat, and this one confirms no round. */
+const PADDING = " ".repeat(9_000);
+
 /** The member in the form that the rest of flotillad uses. */
 export function consensusOf(core: Core, loop: Loop, close: () => Promise<void>): Consensus {
   const { node, proposals, reads, roles, membership } = core;
@@ -54,6 +57,10 @@ export function consensusOf(core: Core, loop: Loop, close: () => Promise<void>):
       core.currentAtMs = Math.max(core.currentAtMs ?? 0, askedAtMs);
       return confirmed;
     },
+    probePaths: () =>
+      loop.ask(() => {
+        if (roleOf(node) === "leader") node.raft.bcastHeartbeatWithCtx(PADDING);
+      }),
     onRole: (listener) => {
       roles.listen(listener);
     },

@@ -51,6 +51,7 @@ export async function leading(...enrolled: readonly (string | Enrolment)[]): Pro
   const consensus = {
     propose: async (data: string) => append(data),
     confirmLeadership: async () => ({ term }),
+    probePaths: async () => {},
     id: "here",
     currentAtMs: () => performance.now() - 3_000,
     status: () => ({

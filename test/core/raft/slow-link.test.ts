@@ -97,6 +97,12 @@ test("at 20 Mbit/s the largest entry causes no election, and confirmations do no
   const [carriedBytes] = await Promise.all([leader.confirmLeadership().then(link.carriedBytes), proposal]);
   assert.ok(carriedBytes < largest.length, `confirmed after ${carriedBytes} bytes`);
   assert.is((await leader.confirmLeadership()).term, before.term);
+
+  await until("both copies", () =>
+    members.every((member) => member.status().applied === leader.status().applied),
+  );
+  await leader.probePaths();
+  assert.is((await leader.confirmLeadership()).term, before.term, "a probe of working paths changes nothing");
 });
 
 test.run();

@@ -1,9 +1,12 @@
 import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { standardLease } from "../../../src/core/lease/tolerance.ts";
 import { openReader } from "../../tools/docs/reader.ts";
 import { blackOut } from "../../tools/rig/machine.ts";
+import { waitUntil } from "../../tools/rig/process.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";
 import { poolPackages } from "../fixtures/pool.ts";
 
@@ -43,7 +46,7 @@ test("a large submission at 20 Mbit/s causes no election", async () => {
   }
   const elections = () => onAll("journalctl -u flotillad -o cat | sed -n '/became leader/p'");
   const before = await elections();
-  await shape({ roundTripMs: 30, megabits: 20 });
+  await shape({ roundTripMs: 30, megabits: 20, queueMs: 600 });
   await run("flotillactl submit large*.service");
   assert.equal(await elections(), before);
 });
@@ -60,6 +63,28 @@ test("cluster status names a longer lease after a needless fence", async () => {
     run("sleep 1; flotillactl cluster status || true", { expect: "has not answered yet" }),
   ]);
   await run("flotillactl cluster status", { until: "although it had not failed.*ttl_ms = \\d\\d000" });
+});
+
+test("a leader whose link loses full-sized packets is replaced, and fences no healthy machine", async () => {
+  const leader = async () => {
+    const terms = (
+      await onAll("journalctl -u flotillad -o cat | sed -n 's/^became leader in term //p' | tail -n 1")
+    ).map(Number);
+    return rig.machines[terms.indexOf(Math.max(...terms))];
+  };
+  await run("flotillactl list-machines --no-legend --fields status", { until: "^ready\\s+ready\\s+ready" });
+  await run("flotillactl list-units", { until: "one.service.*running" });
+  const former = await leader();
+  const pids = async () => (await onAll("systemctl show -P MainPID one")).map(Number);
+  if ((await pids())[rig.machines.indexOf(former)] > 0) await run("flotillactl move one");
+  const before = await pids();
+  assert.is(before.filter(Boolean).length, 1);
+  former.link.shape({ mtu: 1400 });
+  // The leader sends a script to the service's machine.
+  await former.exec("systemd-run", "flotillactl", "ready");
+  await waitUntil(60_000, "another member leads", async () => (await leader()) !== former);
+  await sleep(2 * standardLease.ttlMs);
+  assert.equal(await pids(), before);
 });
 
 test.run();

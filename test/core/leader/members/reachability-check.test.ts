@@ -17,6 +17,7 @@ function situation(
   const cluster = testCluster("m1", "m2", "m3");
   const asked: string[] = [];
   const transfers: string[] = [];
+  const probedAtMs: number[] = [];
   const report = (member: string): ReachReport => ({
     ...{ m1: "banner", m2: "banner", m3: "banner" },
     ...views[member],
@@ -36,6 +37,7 @@ function situation(
     id: "a",
     members: () => Object.keys(views).map((id) => ({ id, address: "", isVoter: true, announced: undefined })),
     health: (member) => ({ status: more.behind?.includes(member) ? "behind" : "up", lag: 0 }),
+    probePaths: async () => void probedAtMs.push(context.clock.now()),
     transferLeadership: async (to = "") => {
       transfers.push(to);
       handedOverAtMs = context.clock.now();
@@ -52,7 +54,7 @@ function situation(
     await context.clock.advance(context.clock.now() + 100);
   };
   const events = () => cluster.state.events.map(({ kind }) => kind);
-  return { context, reachability, lose, asked, transfers, events, views };
+  return { context, reachability, lose, asked, transfers, probedAtMs, events, views };
 }
 
 test("leadership goes to a member that reaches what this one has lost", async () => {
@@ -92,7 +94,18 @@ test("nor when the machine answers this one as well, if only to refuse: its link
   assert.equal(transfers, []);
 });
 
-test("nor when a blackout ends between this leader's probe and those of the others", async () => {
+test("a leader that loses a machine which still answers tries full-sized packets", async () => {
+  for (const [answer, probes] of [
+    ["packet", 1],
+    ["silence", 0],
+  ] as const) {
+    const { lose, probedAtMs } = situation({ a: { m2: answer }, b: { m2: answer } });
+    await lose("m2");
+    assert.is(probedAtMs.length, probes, answer);
+  }
+});
+
+test("no handover when a blackout ends between this leader's probe and those of the others", async () => {
   const { lose, transfers } = situation({ a: { m2: "silence" }, b: {} }, { isBlackout: true });
   await lose("m2");
   assert.equal(transfers, []);
