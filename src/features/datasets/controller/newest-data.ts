@@ -5,7 +5,7 @@ import type { LeaderContext } from "../../../core/leader/context.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { dataOf, leftDirectoriesOf, noteLastPlacement } from "../scripts/data-marks.ts";
+import { dataOf, newestDataCommand, noteLastPlacement } from "../scripts/data-marks.ts";
 
 /** An empty directory is not marked, and has no standby. Its first file is unprotected until the next attempt. */
 export const MARK_INTERVAL_MS = 5_000;
@@ -47,17 +47,7 @@ export function createDataWatch(context: LeaderContext): Part {
       const [stay, isMarked] = [placementNumberOf(placement), markedBy.get(unit) !== undefined];
       const isNews = origin !== "stale" || newestData.get(unit)?.staleStay !== stay;
       if (origin !== undefined && origin !== "unmarked" && isNews)
-        resultOf(
-          await propose({
-            kind: "newest-data",
-            unit,
-            machine,
-            stay,
-            origin,
-            isMarked,
-            ...leftDirectoriesOf(view, unit),
-          }),
-        );
+        resultOf(await propose(newestDataCommand(view, placement, origin, isMarked)));
       // Somebody may still bring the newest data there.
       if (newestData.get(unit)?.stay !== stay)
         throw new FlotillaError(

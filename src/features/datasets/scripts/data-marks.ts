@@ -1,5 +1,6 @@
+import type { Command } from "../../../core/cluster/command.ts";
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
-import type { MachineRecord } from "../../../core/cluster/state.ts";
+import type { MachineRecord, Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { lastGatePath, ranPath, restoreDirectory } from "../../../core/lease/paths.ts";
@@ -14,7 +15,7 @@ import { shellScript } from "../../../util/shell-script.ts";
 import { describeDirectory, lostStateOf } from "../decisions/data-loss.ts";
 import { requiredRestoreUnitOf, specOf } from "../decisions/spec.ts";
 import { archivedBy } from "../options/data.ts";
-import type { NewestData } from "../state/dataset.ts";
+import type { DataOrigin, NewestData } from "../state/dataset.ts";
 
 // Each machine where a service has run may have a copy of its data. A file beside the data directory lists the numbers of the
 // placements in which the service ran with them, one per line. The highest number counts, so a late line does no harm.
@@ -216,21 +217,15 @@ export async function noteLastPlacement(
   const isHome = known?.machine === placement.machine;
   const origin = await link.markData({ by, stay, newest, ...(isSeen || isHome ? {} : { ifRan: unit }) });
   if (origin === "unmarked") return;
-  const { machine } = placement;
-  await propose({
-    kind: "newest-data",
-    unit,
-    machine,
-    stay,
-    origin,
-    isMarked: true,
-    ...leftDirectoriesOf(view, unit),
-  });
+  await propose(newestDataCommand(view, placement, origin, true));
 }
 
-export function leftDirectoriesOf({ state, catalog }: View, unit: string): { left?: string[] } {
+/** The command that records which data a service has found in a placement. */
+export function newestDataCommand({ state, catalog }: View, placement: Placement, origin: DataOrigin, isMarked: boolean): Command {
+  const { unit, machine } = placement;
+  const command = { kind: "newest-data", unit, machine, stay: placementNumberOf(placement), origin, isMarked } as const;
   const left = lostStateOf(catalog, unit).map(describeDirectory);
-  return supports(state, "left-directories") && left.length > 0 ? { left } : {};
+  return supports(state, "left-directories") && left.length > 0 ? { ...command, left } : command;
 }
 
 interface DataOwner {
