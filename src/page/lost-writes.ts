@@ -2,6 +2,7 @@ import type { VNode } from "preact";
 import type { UnitView } from "../api/contract/unit.ts";
 import { projectOf } from "../features/containers/options/compose.ts";
 import {
+  describeComparison,
   describeLostWrites,
   type LostWritesView,
   readCommand,
@@ -33,13 +34,13 @@ export function lossCard({ live, nowMs }: ViewContext, loss: Loss): VNode {
       {},
       "They are set aside on ",
       machineLink(machine),
-      `. To read them${isReachable ? "" : " when it is back"}:`,
+      `; ${describeComparison(loss)}. To read them${isReachable ? "" : " when it is back"}:`,
     ),
     h("pre", {}, readCommand(unit.name, loss)),
     h(
       "p",
       { class: "soft" },
-      "This notice stays until you remove that directory with flotillactl data delete.",
+      `This notice stays until ${loss.changes ? "" : "the data prove unchanged, or "}you remove that directory with flotillactl data delete.`,
     ),
   );
 }

@@ -92,7 +92,7 @@ test("the end of a failover begins with the downtime and the lost writes", async
   assert.equal(kinds(/db/), ["failover occurred", "data-loss occurred"]);
   assert.match(
     received(/db/)[1].message,
-    /^db.service was down for [\d.]+ s and lost up to \d+ s of writes; .* cp --from \S+:\/var\/lib\/db db:\//,
+    /^db.service was down for [\d.]+ s and may have lost up to \d+ s of writes; .* cp --from \S+:\/var\/lib\/db db:\//,
   );
   assert.equal(kinds(/^(?!db)/), ["machine-unavailable firing"]);
 });

@@ -111,7 +111,7 @@ test("it shows lost writes with the command that reads them, also after a reload
   await browser.until(shows("with lost writes"), 120_000);
   await browser.open(await cluster.addressFor("read"));
   const card = await browser.until(`document.querySelector(".loss")?.innerText`);
-  assert.match(card, /^shop lost up to \d+ s of writes/);
+  assert.match(card, /^shop may have lost up to \d+ s of writes/);
   assert.match(
     card,
     `flotillactl cp --from ${from}:${newestData.get("shop.service")?.paths?.directory} shop:/ ./shop-lost`,

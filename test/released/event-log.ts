@@ -120,6 +120,11 @@ export function* eventLog(state) {
   yield* startOn("b", "restored");
   yield { kind: "dataset-paths", unit, paths: { directory: "/srv/db" } };
   yield { kind: "data-rewound", unit, machine: "b", snapshot: "s1" };
+  if (state.format >= 14) {
+    const { stay } = state.newestData.get(unit);
+    for (const machine of ["a", "b"]) yield* startOn(machine, "restored");
+    yield { kind: "lost-writes-compared", unit, stay, outcome: { files: 2, lastWriteAt: 1 } };
+  }
   yield { kind: "backup-failed", unit, by, startedAt: 1 };
   yield { kind: "backup-late", unit, by, lastAt: null, maxAgeMs: 90_000 };
   yield { kind: "saved", unit, by, machine: "a", startedAt: 2 };

@@ -271,10 +271,15 @@ export const unitView = z.strictObject({
         missingMs: z.number().nullable().describe("the period that they cover at most; null if unknown"),
         machine: machineRef,
         path: z.string(),
+        changes: z
+          .strictObject({ files: z.number(), lastWriteAt: instant })
+          .optional()
+          .describe("how the directory differs from the restored snapshot; absent until they are compared"),
+        comparisonProblem: z.string().optional().describe("why they could not be compared"),
       }),
     )
     .optional()
-    .describe("the set-aside directories with writes that a failover has lost"),
+    .describe("the set-aside directories with writes that a failover may have lost"),
   slowSnapshots: z
     .strictObject({
       durationMs: z.number(),

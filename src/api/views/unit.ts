@@ -245,9 +245,17 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
 
 /** The data on a removed machine are out of reach. */
 function viewLostWrites({ newestData, machines }: ClusterState, unit: string): UnitView["lostWrites"] {
-  return newestData.get(unit)?.lostWrites?.flatMap(({ machine, at, missingMs, path }) => {
+  return newestData.get(unit)?.lostWrites?.flatMap(({ machine, at, missingMs, path, changes, problem }) => {
     const host = machines.get(machine);
-    return host ? { at: new Date(at).toISOString(), missingMs, machine: refer(host), path } : [];
+    if (!host) return [];
+    return {
+      at: new Date(at).toISOString(),
+      missingMs,
+      machine: refer(host),
+      path,
+      changes: changes && { files: changes.files, lastWriteAt: new Date(changes.lastWriteAt).toISOString() },
+      comparisonProblem: problem,
+    };
   });
 }
 

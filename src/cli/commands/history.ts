@@ -40,7 +40,7 @@ function tellNotes(answers: readonly HistoryAnswer[]): void {
     for (const { since, missingMs } of stays.toReversed())
       if (missingMs)
         tell(
-          `Unit ${unit} lost up to ${(missingMs / 1000).toFixed(1)} s of writes at ${shortTime(since)}, when it was restored from a snapshot.`,
+          `Unit ${unit} may have lost up to ${(missingMs / 1000).toFixed(1)} s of writes at ${shortTime(since)}, when it was restored from a snapshot.`,
         );
     if (isGlobal)
       tell(`Unit ${unit} is global: it runs on every eligible machine and has no placement history.`);

@@ -180,6 +180,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     measureData: async () => "",
     listData: async () => [],
     locateData: async (directory) => directory,
+    findRestoredSnapshot: async () => null,
     deleteData: (_, { path }) => act(`delete ${path}`, () => {}),
     deleteSuperseded: (directory, stay) => act(`delete ${directory} of ${stay}`, () => {}),
     askCopies: async ({ driver, stale = [] }) => {

@@ -52,7 +52,7 @@ test("it starts on the machine of its copies when its own is lost", async () => 
   await untilIs("alpha");
   assert.is((await scene.home(service)).name, heir.name);
   await waitUntil(10_000, "an event tells what is lost", async () =>
-    /latest snapshot, (which lacks the last|with no data loss)/.test(await expect("events")),
+    /latest snapshot, (which may lack the last|with no data loss)/.test(await expect("events")),
   );
   assert.is((await nextCopy(scene, service)).name, third(home, heir).name);
   await home.boot();

@@ -97,7 +97,7 @@ test("beyond MaxDataLoss= a failover needs consent, and the missing writes stay 
   assert.match(await refusal("data", "accept-loss", service), "nothing was changed");
   await expect("data", "accept-loss", service, "--yes");
   assert.equal(await lostWrites(), [unsaved]);
-  await untilEvent(new RegExp(`lacks the last .* the missing writes are in ${data} on .*${home.address}`));
+  await untilEvent(new RegExp(`may lack the last .* any missing writes are in ${data} on .*${home.address}`));
   await home.boot();
   await scene.untilWhole();
   await expect("move", service, home.address);

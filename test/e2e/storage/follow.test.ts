@@ -52,7 +52,7 @@ test("it is copied to another machine, and starts there when its own is lost", a
   await untilIs("alpha");
   assert.is((await scene.home(service)).name, heir.name);
   await waitUntil(10_000, "an event tells what is lost", async () =>
-    /latest snapshot, which lacks the last \d+\.\d s of writes/.test(await scene.expect("events")),
+    /latest snapshot, which may lack the last \d+\.\d s of writes/.test(await scene.expect("events")),
   );
   const next = await untilCopied();
   assert.not.ok([home.name, heir.name].includes(next.name), "the third machine has the copies now");

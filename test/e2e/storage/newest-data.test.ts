@@ -71,7 +71,7 @@ test("after a cut the latest snapshot is restored, and it is told what it lacks"
   });
   await untilIs("gamma");
   await waitUntil(10_000, "an event tells it", async () =>
-    /latest snapshot, which lacks the last \d+\.\d s of writes/.test(await scene.expect("events")),
+    /latest snapshot, which may lack the last \d+\.\d s of writes/.test(await scene.expect("events")),
   );
   await lost.boot();
   await scene.untilWhole();

@@ -8,6 +8,7 @@ import { decideDataReturn } from "../decisions/placement.ts";
 import { type Cleanup, decideCleanup, decideDataset, decideFirstRun } from "../decisions/replication.ts";
 import { pinHoldersOf } from "../state/pins.ts";
 import { followBackups } from "./backups.ts";
+import { compareLostWrites, identifySnapshots } from "./comparisons.ts";
 import { followDeletions } from "./deletions.ts";
 import { linkTo } from "./link.ts";
 import { followLostWrites } from "./lost-writes.ts";
@@ -30,6 +31,8 @@ function createDatasets(context: LeaderContext): Grants {
     rotateKeys(context),
     checkReplicas(context),
     followLostWrites(context),
+    identifySnapshots(context),
+    compareLostWrites(context, grants),
     createQueue(context, agreeOn(context, decideDataset)),
     createQueue<string>(context, {
       decide: (unit) => decideFirstRun(context.situation(), unit),

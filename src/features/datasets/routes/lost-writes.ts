@@ -1,14 +1,23 @@
 import { callMachine, type Problem, problem } from "../../../api/contract/problem.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { quote } from "../../../core/machine/ssh/shell.ts";
+import { describeChanges, describeTime } from "../state/events.ts";
 
 export type LostWritesView = NonNullable<UnitView["lostWrites"]>[number];
 
 /** The period is an upper bound: a machine that is only cut off serves until its lease ends. */
-export const describeLostWrites = ({ missingMs }: LostWritesView): string =>
-  missingMs === null
-    ? "lost an unknown amount of writes"
-    : `lost up to ${Math.ceil(missingMs / 1000)} s of writes`;
+export function describeLostWrites({ missingMs, changes }: LostWritesView): string {
+  if (changes) return describeChanges(changes.files);
+  return `may have lost ${missingMs === null ? "an unknown amount" : `up to ${Math.ceil(missingMs / 1000)} s`} of writes`;
+}
+
+export function describeComparison({ machine, changes, comparisonProblem }: LostWritesView): string {
+  if (changes) return `the last write was on ${describeTime(changes.lastWriteAt)}`;
+  const data = `the data on ${callMachine(machine)}`;
+  return comparisonProblem === undefined
+    ? `${data} have not been compared yet`
+    : `${data} could not be compared (${comparisonProblem})`;
+}
 
 /** The command that copies the set-aside data to the operator's computer. */
 export function readCommand(unit: string, { machine, path }: LostWritesView): string {
@@ -26,7 +35,7 @@ export const lostWritesProblems = ({ name: unit, lostWrites = [] }: UnitView): P
         unit,
         machine: lost.machine,
         since: lost.at,
-        detail: `to read them, run ${readCommand(unit, lost)}`,
+        detail: `${describeComparison(lost)}; to read them, run ${readCommand(unit, lost)}`,
       },
     ),
   );

@@ -27,6 +27,10 @@ export type BackupOperation =
       readonly snapshot: string;
       readonly time?: string | undefined;
     }
+  /** The steps of compare.sh. Only `restic-manifest` needs the backup unit on its machine. */
+  | { readonly do: "restic-manifest"; readonly snapshot: string; readonly from: FormerStandby | undefined }
+  | { readonly do: "btrfs-manifest"; readonly snapshot: string; readonly directory: string }
+  | { readonly do: "compare"; readonly path: string; readonly stay: number; readonly manifest: string }
   | { readonly do: "try-password"; readonly password: string }
   /** Restores a snapshot beside the directory of a replica set. */
   | { readonly do: "stage"; readonly snapshot: string; readonly time?: string | undefined }
@@ -93,6 +97,10 @@ const fromMachine = (from?: FormerStandby): string[] =>
 export function backupCommand(unit: string, operation: BackupOperation, limitS: number): readonly string[] {
   const inUnit = (options: string, restore: string, ...args: string[]) =>
     call("in_unit", unit, String(limitS), programText("store"), options, restore, ...args);
+  const comparing = (...args: string[]): string[] => [
+    ...["timeout", String(limitS), "nice", "-n19", "ionice", "-t", "-c3"],
+    ...["sh", "-ec", programWithInput("compare"), "compare", ...args],
+  ];
   switch (operation.do) {
     case "init":
       return inUnit("", "", "init");
@@ -109,6 +117,22 @@ export function backupCommand(unit: string, operation: BackupOperation, limitS: 
         snapshot,
       );
     }
+    case "restic-manifest": {
+      const step = [...fromMachine(operation.from), "restic_manifest", operation.snapshot];
+      return call(
+        "in_unit",
+        unit,
+        String(limitS),
+        programText("compare"),
+        `${inScratch} ${atLowCost}`,
+        "",
+        ...step,
+      );
+    }
+    case "btrfs-manifest":
+      return comparing("btrfs_manifest", operation.directory, operation.snapshot);
+    case "compare":
+      return comparing("compare", operation.path, String(operation.stay));
     case "stage":
       return inUnit("", "", "stage", operation.snapshot, operation.time ?? "");
     case "try-password":
@@ -141,6 +165,11 @@ export function backupCommand(unit: string, operation: BackupOperation, limitS: 
       return call("in_unit", unit, String(limitS), programText("into"), "", settings, ...step);
     }
   }
+}
+
+export function inputOf(operation: BackupOperation): string | undefined {
+  if (operation.do === "compare") return operation.manifest;
+  return operation.do === "try-password" ? operation.password : undefined;
 }
 
 /** The lines of a restore request that follow the snapshot. */

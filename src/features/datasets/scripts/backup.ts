@@ -7,14 +7,15 @@ import { FlotillaError } from "../../../util/error.ts";
 import {
   type BackupOperation,
   backupCommand,
+  inputOf,
   type Transfer,
   type TransferSide,
   transferCommands,
 } from "./backup-commands.ts";
 import { explainBackup } from "./backup-errors.ts";
 
-/** A list of some ten thousand snapshots. */
-const OUTPUT_BYTES_MAX = 8 * 2 ** 20;
+/** The manifest of some 400,000 files. */
+const OUTPUT_BYTES_MAX = 32 * 2 ** 20;
 /** How much longer than the timeout on the machine the member waits, in milliseconds. */
 export const GRACE_MS = 10_000;
 /** A machine that writes gigabytes may answer late. */
@@ -34,7 +35,7 @@ export const doBackup = (
   overSsh({ ...connect, silenceMs: SILENCE_MS }, async (connection) => {
     const limits = { limitMs: limitS * 1_000 + GRACE_MS, outputBytesMax: OUTPUT_BYTES_MAX };
     const argv = backupCommand(unit, operation, limitS);
-    const stdin = operation.do === "try-password" ? operation.password : undefined;
+    const stdin = inputOf(operation);
     const { exitCode, stdout, stderr } = await runAsRoot(connection, argv, { ...limits, stdin });
     if (exitCode === 0) return stdout;
     throw explainBackup(`${stdout}\n${stderr}`, connection.at);

@@ -221,9 +221,21 @@ export async function noteLastPlacement(
 }
 
 /** The command that records which data a service has found in a placement. */
-export function newestDataCommand({ state, catalog }: View, placement: Placement, origin: DataOrigin, isMarked: boolean): Command {
+export function newestDataCommand(
+  { state, catalog }: View,
+  placement: Placement,
+  origin: DataOrigin,
+  isMarked: boolean,
+): Command {
   const { unit, machine } = placement;
-  const command = { kind: "newest-data", unit, machine, stay: placementNumberOf(placement), origin, isMarked } as const;
+  const command = {
+    kind: "newest-data",
+    unit,
+    machine,
+    stay: placementNumberOf(placement),
+    origin,
+    isMarked,
+  } as const;
   const left = lostStateOf(catalog, unit).map(describeDirectory);
   return supports(state, "left-directories") && left.length > 0 ? { ...command, left } : command;
 }

@@ -43,6 +43,7 @@ export const programs = new Map(
     "replica-check": ["restic", "replica", "replica-check"],
     request: ["request"],
     store,
+    compare: [...restic, "replica", "layout", "marker", "methods/restic", "store", "compare"],
     into: [...store, "marker", "request", "into"],
   }),
 );

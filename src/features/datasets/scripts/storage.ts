@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { MachineController } from "../../../core/leader/machines/controller.ts";
 import type { MachineFile } from "../../../core/lease/machine-files.ts";
-import { runDirectory } from "../../../core/lease/paths.ts";
+import { restoreDirectory, runDirectory } from "../../../core/lease/paths.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
 import { runScript } from "../../../core/machine/script.ts";
 import { asRoot } from "../../../core/machine/ssh/shell.ts";
@@ -77,6 +77,22 @@ export async function locateData(
 ): Promise<string | null> {
   const output = await run(connection, ["locate", directory, String(stay)], LIST_MS_MAX);
   return /^found\t(.+)$/m.exec(output)?.[1] ?? null;
+}
+
+/** The ID of the snapshot from which the restore unit `by` has restored the directory; null if it is unknown. */
+export async function findRestoredSnapshot(
+  connection: Connection,
+  directory: string,
+  by: string,
+): Promise<string | null> {
+  const { stdout } = await runScript(connection, {
+    shell: "sh",
+    text: programText("compare"),
+    isPiped: true,
+    args: ["restored_snapshot", directory, `${restoreDirectory}/${by}.log`],
+    failure: { code: "data-command-failed" },
+  });
+  return /^[\da-f]{8}$/m.exec(stdout)?.[0] ?? null;
 }
 
 export async function deleteData(

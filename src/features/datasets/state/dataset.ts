@@ -111,6 +111,7 @@ function noteData(ctx: ApplyContext, command: NewestDataFound): Answer {
       machine,
       missingMs,
       latest: dataset ? locationOf(dataset) : null,
+      ...(supports(ctx.state, "snapshot-deletions") && { isEstimate: true }),
     });
   }
   if (!before) return done();
@@ -152,14 +153,15 @@ function withLostWrites(
   before: NewestData,
   found: NewestDataFound,
 ): DatasetFields {
-  const { lostWrites, machine, stay, paths, isMarked } = before;
+  const { lostWrites, machine, stay, paths, isMarked, copy } = before;
   const ms = unsavedMs(before, departureOf(state, found.unit, before));
   const isLoss = found.origin === "restored" && found.machine !== machine && ms > 0;
   if (!supports(state, "lost-writes") || !isLoss || !paths || !isMarked)
     return lostWrites ? { lostWrites } : {};
   const { directory } = paths;
   const lost = { machine, stay, at, directory, path: directory, missingMs: Number.isFinite(ms) ? ms : null };
-  return { lostWrites: [...(lostWrites ?? []), lost].slice(-SUPERSEDED_MAX) };
+  const source = copy && supports(state, "snapshot-deletions") ? { standby: copy.machine } : {};
+  return { lostWrites: [...(lostWrites ?? []), { ...lost, ...source }].slice(-SUPERSEDED_MAX) };
 }
 
 /** Records in the placement history which writes a restored snapshot lacks, and returns their duration; null if it is unknown. */
@@ -220,7 +222,7 @@ interface DatasetFields {
   readonly acceptedIn?: number | undefined;
   /** Directories that lossless moves left behind, and that may be deleted. */
   readonly superseded?: readonly Superseded[] | undefined;
-  /** Format 13: the directories with writes that a failover has lost, oldest first. */
+  /** Format 13: the directories with writes that a failover may have lost, oldest first. */
   readonly lostWrites?: readonly LostWrites[] | undefined;
   /** Format 14: when an event last reported that a pool had shortened the history. */
   readonly shortenedAt?: number;
@@ -281,6 +283,19 @@ export interface LostWrites {
   /** The data directory of that placement, and where it is now. */
   readonly directory: string;
   readonly path: string;
+  /** Format 14: the ID of the restored snapshot, or null if it cannot be determined; and the standby that had it. */
+  readonly snapshot?: string | null;
+  readonly standby?: string;
+  /** Format 14: how the directory differs from that snapshot, or why the two could not be compared. */
+  readonly changes?: Changes;
+  readonly problem?: string;
+}
+
+export interface Changes {
+  /** How many were changed, added or deleted. */
+  readonly files: number;
+  /** By the clock of the directory's machine. */
+  readonly lastWriteAt: number;
 }
 
 /** The last usable replica. The fault may be on the sending side, and then no new standby ever gets a replica. */
@@ -498,10 +513,18 @@ function noteLocated(
   ctx: ApplyContext,
   { unit, stay, path }: { unit: string; stay: number; path: string | null },
 ): Answer {
+  return updateLostWrites(ctx, unit, stay, (lost) => (path === null ? undefined : { ...lost, path }));
+}
+
+/** Replaces or removes the record of the writes of one placement. */
+export function updateLostWrites(
+  ctx: ApplyContext,
+  unit: string,
+  stay: number,
+  next: (lost: LostWrites) => LostWrites | undefined,
+): Answer {
   return update(ctx, unit, ({ lostWrites }) => ({
-    lostWrites: lostWrites?.flatMap((one) =>
-      one.stay !== stay ? one : path === null ? [] : { ...one, path },
-    ),
+    lostWrites: lostWrites?.flatMap((one) => (one.stay === stay ? (next(one) ?? []) : one)),
   }));
 }
 

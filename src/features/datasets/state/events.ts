@@ -6,7 +6,7 @@ import type {
   Wording,
 } from "../../../core/cluster/events.ts";
 import { formatTimeSpan } from "../../../core/unit/values.ts";
-import type { DataLocation } from "./dataset.ts";
+import type { Changes, DataLocation } from "./dataset.ts";
 
 declare module "../../../core/cluster/events.ts" {
   interface EventFields extends DatasetEvents {}
@@ -19,8 +19,14 @@ interface DatasetEvents {
   "backup-late": OfUnit & { maxAgeMs: number };
   "backup-unproven": UnitOnMachine & WithReason;
   "backup-proven": UnitOnMachine;
-  /** `missingMs` is null if the loss is unknown. */
-  "data-restored": UnitOnMachine & { missingMs: number | null; latest: DataLocation | null };
+  /** `missingMs` is null if the loss is unknown. Events before format 14 lack `isEstimate`, and keep their sentence. */
+  "data-restored": UnitOnMachine & {
+    missingMs: number | null;
+    latest: DataLocation | null;
+    isEstimate?: true;
+  };
+  /** `lostAt` is the time of the event `data-restored`. */
+  "writes-compared": UnitOnMachine & Changes & { lostAt: number };
   "data-stale": UnitOnMachine & { latest: DataLocation };
   "data-left": UnitOnMachine & { latest: DataLocation; directories: readonly string[] | null };
   "data-waiting": UnitOnMachine & WithReason;
@@ -46,6 +52,10 @@ export const datasetWording: Wording<keyof DatasetEvents> = {
   "backup-proven": ({ unit }) => `verification of the backup of ${unit} succeeded again`,
   "data-restored": (event) =>
     `${started(event)} from its latest snapshot${event.missingMs === 0 ? ", with no data loss" : describeLoss(event)}`,
+  "writes-compared": ({ unit, machine, lostAt, files, lastWriteAt }) =>
+    files === 0
+      ? `${unit} lost no writes in the failover on ${describeTime(lostAt)}: its data on machine ${machine} are equal to the restored snapshot`
+      : `${unit} ${describeChanges(files)} in the failover on ${describeTime(lostAt)}; the last write on machine ${machine} was on ${describeTime(lastWriteAt)}`,
   "data-stale": (event) => `${started(event)} with old data: its latest data is on ${nameHost(event)}`,
   "data-left": (event) =>
     event.directories === null
@@ -74,6 +84,12 @@ export const datasetWording: Wording<keyof DatasetEvents> = {
     `the pool of machine ${machine} was short of space, and has deleted older snapshots of ${unit}; see flotillactl backup list ${unit}`,
 };
 
+export const describeChanges = (files: number): string =>
+  `lost changes to ${files} ${files === 1 ? "file" : "files"}`;
+
+export const describeTime = (time: number | string): string =>
+  `${new Date(time).toISOString().slice(0, 19).replace("T", " at ")} UTC`;
+
 export const keptAside = "the other instances keep their previous data with the suffix .before-TIMESTAMP";
 
 export const nameBackup = ({ unit, standby }: EventFields["backup-failed"]): string =>
@@ -85,11 +101,16 @@ export const nameHost = ({ latest }: EventFields["data-stale"]): string =>
 const started = ({ unit, machine }: { unit: string; machine: string }): string =>
   `${unit} started on machine ${machine}`;
 
-export function describeLoss({ machine, missingMs, latest }: EventFields["data-restored"]): string {
-  const lacks = `, which lacks ${describeWrites(missingMs ?? Number.POSITIVE_INFINITY)}`;
+export function describeLoss({
+  machine,
+  missingMs,
+  latest,
+  isEstimate,
+}: EventFields["data-restored"]): string {
+  const lacks = `, which ${isEstimate ? "may lack" : "lacks"} ${describeWrites(missingMs ?? Number.POSITIVE_INFINITY)}`;
   if (latest === null) return missingMs === null ? "" : lacks;
   if (latest.machine === machine) return `${lacks}; its directory was missing or outdated`;
-  return `${lacks}; the missing writes are ${describeLocation(latest)}`;
+  return `${lacks}; ${isEstimate ? "any" : "the"} missing writes are ${describeLocation(latest)}`;
 }
 
 export const locateRewound = ({

@@ -2,6 +2,7 @@ import type { StateHooks } from "../../../core/cluster/hooks.ts";
 import { supports } from "../../../core/format.ts";
 import { isDerived } from "../options/data.ts";
 import { backupCommands, forgetBackups } from "./backups.ts";
+import { comparisonCommands } from "./comparisons.ts";
 import {
   datasetCommands,
   grantConsent,
@@ -21,6 +22,7 @@ const commands = {
   ...backupCommands,
   ...replicaCheckCommands,
   ...deletionCommands,
+  ...comparisonCommands,
 };
 
 declare module "../../../core/cluster/command.ts" {

@@ -7,6 +7,7 @@ import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { statusOf } from "../../../../src/cli/commands/cluster.ts";
 import { dataSteps } from "../../../../src/features/datasets/scripts/data-marks.ts";
 import { directoriesScript } from "../../../../src/features/datasets/scripts/storage.ts";
+import { FlotillaError } from "../../../../src/util/error.ts";
 import { database, saver, unit } from "../decisions/database.ts";
 
 const standby = { environment: "BACKUP_COPY= BACKUP_STOPPED=no" };
@@ -23,17 +24,64 @@ test("lost writes are shown for as long as their directory exists, and the clust
   const { problems, isHealthy } = await statusAfter(db, 30_000);
   assert.match(
     problems.join(),
-    /^db.service lost up to \d+ s of writes .* cp --from \S+:\/var\/lib\/db db:\/ \.\/db-lost$/,
+    /^db.service may have lost up to \d+ s of writes .* cp --from \S+:\/var\/lib\/db db:\/ \.\/db-lost$/,
   );
   assert.ok(isHealthy);
   assert.is(await db.move(db.home(unit) === "m2" ? "m3" : "m2"), "ok");
   const { link } = reconnect();
   link.locateData = () => Promise.reject(new Error("not mounted"));
-  assert.equal((await statusAfter(db, 90_000)).problems, problems);
+  assert.match((await statusAfter(db, 90_000)).problems.join(), /snapshot is not known.*:\/var\/lib\/db /);
   link.locateData = async () => "/var/lib/db.before-1";
   assert.match((await statusAfter(db, 60_000)).problems.join(), ":/var/lib/db.before-1 ");
   link.locateData = async () => null;
   assert.equal((await statusAfter(db, 60_000)).problems, []);
+});
+
+/** Fails the database over from m1. `answer` gives the output of the comparison. */
+async function failedOver(answer, setup = standby) {
+  const db = await database(setup);
+  const operations = [];
+  for (const { link } of Object.values(db.machines)) link.findRestoredSnapshot = async () => "0123abcd";
+  db.answerBackups(async ({ id }, _, operation) => {
+    operations.push(`${id} ${operation.do} ${operation.snapshot ?? operation.manifest}`);
+    return operation.do === "compare" ? answer() : "manifest";
+  });
+  const reconnect = db.cutOff("m1");
+  const notice = async () => (await statusAfter(db, 40_000)).problems.join();
+  assert.match(await notice(), /may have lost .* not been compared yet/);
+  assert.equal(operations, []);
+  reconnect();
+  return { db, operations, notice };
+}
+
+test("the notice is withdrawn if the machine returns with the data of the snapshot", async () => {
+  const { db, operations, notice } = await failedOver(() => "compared 0 60\n");
+  assert.is(await notice(), "");
+  assert.equal(operations, [`${db.home(unit)} restic-manifest 0123abcd`, "m1 compare manifest"]);
+  assert.match(db.told("writes-compared").join("\n"), /^db.service lost no writes .*$/);
+  assert.is(db.state.stays.get(unit).at(-1).missingMs, 0);
+  assert.equal(db.deletedOn("m1"), []);
+});
+
+test("a comparison that fails keeps the notice, and is repeated until it counts the files", async () => {
+  let answer = () => Promise.reject(new FlotillaError("backup-no-snapshot", "snapshot not found"));
+  const { db, notice } = await failedOver(() => answer());
+  assert.match(await notice(), /may have lost .* could not be compared \(snapshot not found\)/);
+  answer = () => "";
+  assert.match(await notice(), /may have lost .* gave no result/);
+  answer = () => "compared 3 61\n";
+  await db.pass(120_000);
+  assert.match(
+    await notice(),
+    /^db.service lost changes to 3 files .* last write was on 1970-01-01 at 00:01:01 UTC; to read/,
+  );
+  assert.is(db.told("writes-compared").length, 1);
+});
+
+test("a dump is not compared with the files of its database", async () => {
+  const environment = `${standby.environment}\nEnvironment=BACKUP_KIND=postgresql`;
+  const { notice } = await failedOver(() => "compared 0 60\n", { environment });
+  assert.match(await notice(), /may have lost .* not a plain copy/);
 });
 
 test("a directory is found after a restore has renamed it, and an empty mount point proves nothing", () => {

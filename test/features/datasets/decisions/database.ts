@@ -87,6 +87,9 @@ export async function database(setup: Setup = {}) {
     state,
     backups,
     authorized,
+    answerBackups: (answer: typeof cluster.backup) => {
+      cluster.backup = answer;
+    },
     key,
     submit,
     outcome,

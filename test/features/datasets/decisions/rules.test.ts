@@ -74,7 +74,7 @@ for (const [name, operate] of Object.entries(operations))
     assert.is(home(unit), "m2");
     assert.match(
       told("data-restored")[0] ?? "",
-      /lacks the last [\d.]+ s of writes; .* in \/var\/lib\/db on machine m1/,
+      /may lack the last [\d.]+ s of writes; .* in \/var\/lib\/db on machine m1/,
     );
     await save();
     assert.equal(deletedOn("m1"), []);

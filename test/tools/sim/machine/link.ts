@@ -147,6 +147,7 @@ export async function connectSimulated(
       measureData: async () => "",
       listData: async () => [],
       locateData: async (directory) => directory,
+      findRestoredSnapshot: async () => null,
       findFrozenDirectories: async () => [],
       inspectPool: async () => undefined,
       measurePool: async () => new Map(),
