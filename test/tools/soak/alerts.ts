@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
+import type { Problem } from "../../../src/api/contract/problem.ts";
 import type { Notification } from "../../../src/features/incidents/state.ts";
 
 /** The steps that break nothing. If their commands succeed, there is nothing to report. */
@@ -30,12 +31,22 @@ const HOST_KINDS = ["member-disk-slow", "member-disk-low"];
 /** Failovers that are really blocked: `other-uid` is never repaired, and a long lease or a busy host uses up the accepted loss. */
 const LASTING_OBSTACLES = /has uid \d+ on the target|\(the limit is /;
 
+function isOpen({ kind, subject, status, incident }: Notification, later: readonly Notification[]) {
+  if (status === "firing")
+    return !later.some((one) => one.status === "resolved" && one.kind === kind && one.subject === subject);
+  return (
+    incident?.isOver === false &&
+    !later.some((one) => one.incident?.id === incident.id && one.incident.isOver)
+  );
+}
+
 export type Alerts = Awaited<ReturnType<typeof receiveAlerts>>;
 
 export async function receiveAlerts(address: string, note: (line: string) => void) {
   /** By ID, because a delivery may be repeated. */
   const received = new Map<string, Notification>();
   const faults: { fromMs: number; untilMs: number }[] = [];
+  let abandoned = 0;
   let lossSinceMs: number | undefined;
   const server = createServer((request, response) =>
     json(request).then(
@@ -73,9 +84,21 @@ export async function receiveAlerts(address: string, note: (line: string) => voi
       [...received.values()]
         .filter((one) => !isExcused(one))
         .map(({ kind, message }) => `the webhook received ${kind} without a fault: ${message}`),
+    /** The cluster has lost its state, and with it the alerts that it had to resolve. */
+    abandon: () => {
+      abandoned = received.size;
+    },
+    /** `present` are the problems that the cluster still has. */
+    unresolved: (present: readonly Problem[]) =>
+      [...received.values()]
+        .slice(abandoned)
+        .filter((one, index, all) => isOpen(one, all.slice(index + 1)))
+        .filter(({ kind }) => !present.some((problem) => problem.kind === kind))
+        .map(({ kind, message }) => `the alert ${kind} was never resolved: ${message}`),
     missing: () => {
       const isReported = [...received.values()].some(
-        ({ kind, at }) => kind === "data-loss" && Date.parse(at) >= (lossSinceMs ?? 0),
+        ({ kind, status, at }) =>
+          kind === "data-loss" && status !== "resolved" && Date.parse(at) >= (lossSinceMs ?? 0),
       );
       return lossSinceMs === undefined || isReported
         ? undefined

@@ -31,6 +31,13 @@ export async function claim(site: Site, command: string, check: () => Promise<st
   if (problem) site.report("false_reports", `${command} exited with status 0, but ${problem}`);
 }
 
+/** The findings of `cluster status`. Rejects if it gives none. */
+export async function findProblems({ operator }: Site): Promise<ClusterStatus["findings"]> {
+  const { stdout, stderr } = await operator.ask("cluster", "status", "--json");
+  if (stdout === "") throw new Error(`cluster status fails: ${stderr.trim()}`);
+  return JSON.parse(stdout).findings;
+}
+
 /** The database's unit on a machine. */
 export async function unitOn({ setup, operator }: Site, machine: Machine) {
   if (!isReplicated(setup)) return DB;

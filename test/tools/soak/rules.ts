@@ -1,5 +1,5 @@
 // The soak's verdicts, as pure functions of what clients observed.
-import { needsAttention, type Problem } from "../../../src/api/contract/problem.ts";
+import { describeProblem, needsAttention, type Problem } from "../../../src/api/contract/problem.ts";
 import { MAX_LOSS_S } from "./setup.ts";
 
 export const rules = ["lost_acks", "stuck", "false_reports", "two_writers"] as const;
@@ -48,6 +48,14 @@ export function judgeLoss(missing: readonly Ack[], consent: Consent, events: rea
   // A new cluster cannot know what the lost one had acknowledged.
   if (consent.kind === "rebuild") return undefined;
   return events.some(reportsLoss) ? undefined : `${loss}, and no event reports the loss`;
+}
+
+/** Nothing had written to the data that `unit` left behind after `cutMs`, so no notice of that failover may remain. */
+export function judgeIdleNotice(findings: readonly Problem[], unit: string, cutMs: number) {
+  const notice = findings.find(
+    (one) => one.kind === "writes-lost" && one.unit === unit && Date.parse(one.since ?? "") >= cutMs,
+  );
+  return notice && `a notice of loss remains for unchanged data: ${describeProblem(notice)}`;
 }
 
 /** A connection on which a server acknowledged writes. The server was certainly running between the two instants. */

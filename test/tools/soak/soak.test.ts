@@ -3,7 +3,14 @@ import * as assert from "uvu/assert";
 import { problem } from "../../../src/api/contract/problem.ts";
 import { plannedSteps, receiveAlerts } from "./alerts.ts";
 import { administration, planWalk, steps } from "./plan.ts";
-import { contentReports, countOverlaps, judgeLoss, judgeRequests, lastLine } from "./rules.ts";
+import {
+  contentReports,
+  countOverlaps,
+  judgeIdleNotice,
+  judgeLoss,
+  judgeRequests,
+  lastLine,
+} from "./rules.ts";
 import { isReplicated, MAX_LOSS_S, setups } from "./setup.ts";
 
 const acks = (...seconds: number[]) => seconds.map((second, id) => ({ id, atMs: second * 1000 }));
@@ -103,6 +110,41 @@ test("an alert is false unless a fault explains it, and lost writes require one"
     assert.match(alerts.missing(), "no data-loss");
     await post("data-loss", 210_000);
     assert.is(alerts.missing(), undefined);
+  } finally {
+    alerts.close();
+  }
+});
+
+test("a notice of loss is false if it remains for the failover of idle data", () => {
+  const notices = [
+    problem("writes-lost", "may have lost writes", {
+      unit: "blog.service",
+      since: new Date(2_000).toISOString(),
+    }),
+  ];
+  assert.match(judgeIdleNotice(notices, "blog.service", 1_000), "remains for unchanged data");
+  assert.is(judgeIdleNotice(notices, "blog.service", 3_000), undefined);
+  assert.is(judgeIdleNotice(notices, "wiki.service", 1_000), undefined);
+});
+
+test("each alert must be resolved after it has fired, and each failover must end", async () => {
+  const alerts = await receiveAlerts("127.0.0.1", () => {});
+  let id = 0;
+  const openAfter = async (kind, status, subject) => {
+    const incident = { id: subject, isOver: status === "resolved" };
+    const notifications = [{ id: ++id, kind, status, subject, message: subject, incident }];
+    await fetch(alerts.url, { method: "POST", body: JSON.stringify({ notifications }) });
+    return alerts.unresolved([]).map((line) => line.split(": ")[1]);
+  };
+  try {
+    assert.equal(await openAfter("no-quorum", "firing", "m1"), ["m1"]);
+    assert.equal(alerts.unresolved([problem("no-quorum", "")]), []);
+    assert.equal(await openAfter("no-quorum", "resolved", "m2"), ["m1"]);
+    assert.equal(await openAfter("no-quorum", "resolved", "m1"), []);
+    assert.equal(await openAfter("no-quorum", "firing", "m1"), ["m1"]);
+    alerts.abandon();
+    assert.equal(await openAfter("failover", "occurred", "db"), ["db"]);
+    assert.equal(await openAfter("recovered", "resolved", "db"), []);
   } finally {
     alerts.close();
   }

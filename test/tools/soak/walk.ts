@@ -3,7 +3,7 @@ import { createChoice } from "../chaos/fault.ts";
 import { createRandom } from "../sim/clock.ts";
 import { isPlanned } from "./alerts.ts";
 import { deploy } from "./deploy.ts";
-import { awaitBackup, judge, Stuck } from "./judge.ts";
+import { awaitBackup, findProblems, judge, Stuck } from "./judge.ts";
 import { type Load, startLoad } from "./load.ts";
 import type { Log } from "./log.ts";
 import { persisting } from "./persisting.ts";
@@ -11,6 +11,7 @@ import type { Plan } from "./plan.ts";
 import type { Violation } from "./rules.ts";
 import { DB, isReplicated } from "./setup.ts";
 import { closeSite, openSite, type Site, type SiteOptions } from "./site.ts";
+import { repair } from "./steps/faults.ts";
 import { rebuild } from "./steps/rebuild.ts";
 import { startTraffic } from "./traffic.ts";
 
@@ -75,6 +76,7 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
         site.alerts.excuse(began, Date.now());
       // A rebuilt cluster knows nothing of the notifications that were due.
       await judgeAlerts(site, !next || next.step === rebuild);
+      if (!next || next.step === rebuild) await judgeResolutions(site);
       const seconds = Math.round((Date.now() - began) / 1000);
       print(`step ${number}: ${step.name}, ${seconds} s, database on ${site.database.primary().name}`);
     }
@@ -97,6 +99,14 @@ async function judgeAlerts({ alerts, patienceS, report }: Site, isLastChance: bo
   const silence = isLastChance && (await persisting(3 * patienceS, async () => alerts.missing()));
   if (silence) report("false_reports", silence);
   for (const problem of alerts.falseAlerts()) report("false_reports", problem);
+}
+
+async function judgeResolutions(site: Site) {
+  await repair(site);
+  const problem = await persisting(3 * site.patienceS, () =>
+    findProblems(site).then((present) => site.alerts.unresolved(present).join("; ") || undefined, String),
+  );
+  if (problem) site.report("false_reports", problem);
 }
 
 async function diagnose({ operator, setup, neighbours }: Site, print: Log["print"]) {

@@ -1,9 +1,10 @@
 // Projects that compete for a machine, or for its pool.
 import { dataDirectoryOf } from "../../../../src/features/containers/options/compose.ts";
 import { change } from "../directory.ts";
-import { awaitBackup, judge, Stuck } from "../judge.ts";
-import { judgeNeighbours } from "../neighbours.ts";
+import { awaitBackup, findProblems, judge, Stuck } from "../judge.ts";
+import { judgeNeighbours, type Neighbour } from "../neighbours.ts";
 import { persisting } from "../persisting.ts";
+import { judgeIdleNotice } from "../rules.ts";
 import { DB, type Setup } from "../setup.ts";
 import type { Site } from "../site.ts";
 import { afterFault, repair } from "./faults.ts";
@@ -34,21 +35,46 @@ async function drawPair({ site, choice }: Turn) {
   return [one, site.neighbours.find((other) => other !== one)!] as const;
 }
 
+/** Cuts the power of a project's machine after its last write was copied, and boots the machine after the failover. */
+async function failOverIdle(site: Site, { name, home }: Neighbour) {
+  const absent = home!;
+  await Promise.all([awaitBackup(site), eventually(site, "backup", "run", name)]);
+  // All of their writes have been copied, or stay where they are.
+  for (const neighbour of site.neighbours) neighbour.mayLose = false;
+  await cut(site, absent);
+  await expectWrites(site);
+  await judge(site, { ...afterFault(site.setup), absent });
+  await boot(site, absent);
+}
+
 async function clash(turn: Turn) {
   const { site } = turn;
   const [one, rival] = await drawPair(turn);
   const absent = one.home!;
   if (await change(site, "move", one.name, rival.home!.name))
     site.report("false_reports", `move put ${one.name} on the machine of ${rival.name}`);
-  await Promise.all([awaitBackup(site), eventually(site, "backup", "run", one.name)]);
-  // All of their writes have been copied, or stay where they are.
-  one.mayLose = rival.mayLose = false;
-  await cut(site, absent);
-  await expectWrites(site);
-  await judge(site, { ...afterFault(site.setup), absent });
-  await boot(site, absent);
+  const beganMs = Date.now();
+  await failOverIdle(site, one);
   // The power cut has left the other project's container and network there.
   await eventually(site, "move", rival.name, absent.name);
+  await expectWithdrawal(site, one, beganMs);
+}
+
+async function idleFailover(turn: Turn) {
+  const { site, choice } = turn;
+  const [one] = await drawPair(turn);
+  const [absent, beganMs] = [one.home!, Date.now()];
+  await failOverIdle(site, one);
+  // This renames the directory that is being compared.
+  if (choice.isTrue(0.5)) await eventually(site, "move", one.name, absent.name);
+  await expectWithdrawal(site, one, beganMs);
+}
+
+async function expectWithdrawal(site: Site, { name }: Neighbour, sinceMs: number) {
+  const problem = await persisting(2 * site.patienceS, () =>
+    findProblems(site).then((findings) => judgeIdleNotice(findings, `${name}.service`, sinceMs), String),
+  );
+  if (problem) site.report("false_reports", problem);
 }
 
 async function fillPool(turn: Turn) {
@@ -101,5 +127,6 @@ const fits = ({ hasNeighbours }: Setup) => hasNeighbours === true;
 
 export const neighbours: readonly Step[] = [
   { name: "clash", weight: 6, fits, expectation: afterFault, run: clash },
+  { name: "idle-failover", weight: 4, fits, expectation: afterFault, run: idleFailover },
   { name: "fill-pool", weight: 6, fits, run: fillPool },
 ];

@@ -20,6 +20,7 @@ export const rebuild: Step = {
     await insist(site, "backup", "run", DB);
     operator.note("# all machines get new disks");
     await reinstallMachines(rig);
+    site.alerts.abandon();
     for (const { name } of hosts) rmSync(`${rig.storage.directory}/${name}.img`, { force: true });
     await Promise.all(rig.machines.map((machine) => machine.boot()));
     await installPrograms(hosts, setup);
