@@ -23,7 +23,7 @@ import { machine } from "./machine.ts";
 import { memoryBench } from "./memory.ts";
 import { page } from "./page.ts";
 import { pause } from "./pause.ts";
-import { postgresql, postgresqlAlone } from "./postgresql.ts";
+import { postgresql, postgresqlAlone, postgresqlSwitchover } from "./postgresql.ts";
 import { pressure, pressures } from "./pressure.ts";
 import { raft } from "./raft.ts";
 import { ready } from "./ready.ts";
@@ -84,6 +84,7 @@ const parts: Readonly<Record<string, Bench>> = {
   "dataset-move": distantMove,
   "dataset-sync": syncVolume,
   "postgresql-alone": postgresqlAlone,
+  "postgresql-switchover": postgresqlSwitchover,
   blackouts,
   "blackouts-lease": leaseBlackouts,
 };

@@ -77,6 +77,8 @@ export async function startPatroni(machines: readonly Machine[], programs: strin
       waitUntil(180_000, "Patroni has two standbys", () => isInSync().catch(() => false)).catch(withJournals),
     switchover: async () => control("switchover", "--force", "--candidate", await withRole("sync_standby")),
     tune: () => control("edit-config", "--force", ...TUNED.flatMap((setting) => ["--set", setting])),
+    /** Otherwise a new primary acknowledges commits before it has a standby, which a replica set never does. */
+    makeStrict: () => control("edit-config", "--force", "--set", "synchronous_mode_strict=true"),
     stop: () =>
       Promise.all(machines.map((machine) => machine.exec("systemctl", "disable", "--now", ...UNITS))),
   };

@@ -16,9 +16,16 @@ interface Contender {
   switchover(): Promise<unknown>;
 }
 
+const allEvents = ["switchover", "power cut"] as const;
+type Event = (typeof allEvents)[number];
+
+interface Trial extends Bed {
+  readonly events: readonly Event[];
+}
+
 /** Reports the longest pause between two commits of one client, in each switchover and each power cut. */
 async function measurePauses(
-  { runs, report, say, isInParts }: Bed,
+  { runs, report, say, isInParts, events }: Trial,
   rig: Rig,
   name: string,
   contender: Contender,
@@ -43,10 +50,8 @@ async function measurePauses(
     if (isInParts) say(await timeline(rig.machines, sinceMs, Date.now()));
     return pauseS;
   };
-  for (const [event, cause] of [
-    ["switchover", contender.switchover],
-    ["power cut", (machine: Machine) => machine.vanish()],
-  ] as const) {
+  for (const event of events) {
+    const cause = event === "switchover" ? contender.switchover : (machine: Machine) => machine.vanish();
     const pauses: number[] = [];
     while (pauses.length < runs) pauses.push(await pauseOf(event, cause));
     report(`${name}: ${event}, longest pause between commits`, "s", pauses);
@@ -134,17 +139,19 @@ async function measureThroughput({ runs, report, say }: Bed, cluster: Cluster, p
   );
 }
 
-async function measurePatroni(bed: Bed, rig: Rig, programs: string) {
+async function measurePatroni(bed: Trial, rig: Rig, programs: string) {
   const patroni = await startPatroni(rig.machines, programs);
   await measurePauses(bed, rig, "Patroni, default", patroni);
   await patroni.tune();
   // Each member applies the settings in its next cycle.
   await sleep(12_000);
   await measurePauses(bed, rig, "Patroni, tuned", patroni);
+  await patroni.makeStrict();
+  await measurePauses(bed, rig, "Patroni, tuned and strict", patroni);
   await patroni.stop();
 }
 
-async function measureFlotilla(bed: Bed, rig: Rig, programs: string) {
+async function measureFlotilla(bed: Trial, rig: Rig, programs: string) {
   const cluster = await bootstrapCluster(rig);
   const directory = `${rig.directory}/units`;
   mkdirSync(directory, { recursive: true });
@@ -170,6 +177,7 @@ async function measureFlotilla(bed: Bed, rig: Rig, programs: string) {
       switchover: () => cluster.expect("switchover", "db"),
     });
   }
+  if (bed.events !== allEvents) return;
   await measureThroughput(bed, cluster, programs).catch(async (error) => {
     for (const { exec } of rig.machines)
       bed.say(await exec("journalctl", "-n60", "-uflotillad", "-uflotilla-guard*", "-udb@*"));
@@ -177,7 +185,7 @@ async function measureFlotilla(bed: Bed, rig: Rig, programs: string) {
   });
 }
 
-const benchOf = (...parts: (typeof measureFlotilla)[]): Bench => ({
+const benchOf = (events: readonly Event[], ...parts: (typeof measureFlotilla)[]): Bench => ({
   runs: 3,
   needsMachines: true,
   measure: async (bed) => {
@@ -185,11 +193,12 @@ const benchOf = (...parts: (typeof measureFlotilla)[]): Bench => ({
     const rig = await openRig({ name: "bench-postgresql", machines: 3, packages, say: bed.say });
     await addDisks(rig, "4G", "ext4");
     const programs = await postgresqlPrograms(rig.machines[0]);
-    for (const part of parts) await part(bed, rig, programs);
+    for (const part of parts) await part({ ...bed, events }, rig, programs);
     await rig.down();
   },
 });
 
 /** Replicated PostgreSQL under Patroni and under Flotilla, one after the other on the same machines. */
-export const postgresql = benchOf(measurePatroni, measureFlotilla);
-export const postgresqlAlone = benchOf(measureFlotilla);
+export const postgresql = benchOf(allEvents, measurePatroni, measureFlotilla);
+export const postgresqlAlone = benchOf(allEvents, measureFlotilla);
+export const postgresqlSwitchover = benchOf(["switchover"], measurePatroni, measureFlotilla);
