@@ -157,8 +157,12 @@ const STEADY_MS_MIN = 10_000;
 const lengthOf = ({ fromMs, toMs }: ShortRun): number => toMs - fromMs;
 
 /** The short runs in a row, after one more run. */
-export const withRun = (shortRuns: readonly ShortRun[], run: ShortRun): readonly ShortRun[] =>
-  lengthOf(run) >= LONG_MS ? [] : [...shortRuns, run].slice(-shortRunsMax);
+export function withRun(shortRuns: readonly ShortRun[], run: ShortRun): readonly ShortRun[] {
+  if (lengthOf(run) >= LONG_MS) return [];
+  // A run that would have ended a whole crash loop also ends the beginning of one.
+  const loopMs = shortRunsMax * Math.max(STEADY_MS_MIN, ...shortRuns.map(lengthOf));
+  return lengthOf(run) > loopMs ? [run] : [...shortRuns, run].slice(-shortRunsMax);
+}
 
 export const isCrashLoop = (shortRuns: readonly ShortRun[]): boolean => shortRuns.length === shortRunsMax;
 

@@ -29,6 +29,15 @@ const cases: readonly (readonly [what: string, lengthsMs: number[], waitMs: numb
   ["has died four times", Array(4).fill(second), 100, false],
   ["ends once a day", Array(30).fill(24 * 60 * minute), 100, false],
   ["ran well before it died again", [second, second, second, second, 6 * minute, second], 100, false],
+  ["died once, 4 min after its repair", [second, second, second, second, 4 * minute], 100, false],
+  [
+    "dies after 4 min and at once, in turn",
+    Array(3)
+      .fill([second, 4 * minute])
+      .flat(),
+    100,
+    true,
+  ],
 ];
 for (const [what, lengthsMs, waitMs, isFailing] of cases)
   test(`a service that ${what} ${isFailing ? "keeps" : "does not keep"} ending`, () => {
