@@ -17,12 +17,26 @@ export interface Leadership {
   end(): void;
 }
 
+interface LeadershipOptions extends Omit<LeaderOptions, "epoch" | "leaderlessSince"> {
+  /** When the previous process of this member was last alive, in ms since the epoch. */
+  readonly lastRunAt?: number | undefined;
+}
+
+/** When the cluster last had a leader, as far as this member knows. `heardMs` is on its monotonic clock. */
+function lastLedAt(
+  { clock, replica, lastRunAt }: LeadershipOptions,
+  heardMs: number | undefined,
+): number | undefined {
+  if (heardMs !== undefined) return clock.wall() - (clock.now() - heardMs);
+  return lastRunAt && Math.max(lastRunAt, replica.state.events.at(-1)?.at ?? 0);
+}
+
 /**
  * Starts the leader's work when this member is elected and up to date, and ends it with the term. A leader that cannot work would
  * only keep the others from leading, so `end` then ends the process.
  */
 export function followLeadership(
-  options: Omit<LeaderOptions, "epoch">,
+  options: LeadershipOptions,
   machineRequests: MachineRequests,
   end: (reason: FlotillaError) => void,
   reports: NonNullable<Leading["reports"]> = new Map(),
@@ -39,11 +53,12 @@ export function followLeadership(
     leading = undefined;
   };
   const begin = async (epoch: number): Promise<void> => {
+    const heardMs = consensus.currentAtMs();
     // After this an entry of this term is committed, and all entries before it are applied here.
     const { term } = await consensus.confirmLeadership();
     if (wanted !== epoch || term !== epoch) return;
     try {
-      const leader = lead({ ...options, epoch });
+      const leader = lead({ ...options, epoch, leaderlessSince: lastLedAt(options, heardMs) });
       const requests = createRequests(leader, (bytes) =>
         refuseIfFull(consensus.status().voters, reports, bytes),
       );

@@ -37,7 +37,7 @@ import {
 import { logEvents, withNames } from "./log-events.ts";
 import { join } from "./member.ts";
 import { createMemberReports } from "./member-reports.ts";
-import { createMonitor } from "./monitor/monitor.ts";
+import { createMonitor, lastProbeAt } from "./monitor/monitor.ts";
 import { serveLoopback, serveSocket, serveTls } from "./serve.ts";
 
 /** The time limit for an orderly stop, in milliseconds. Handing over leadership takes a few. */
@@ -51,6 +51,7 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
     process.exit(exitStatusOf(reason));
   };
   await lockDataDirectory(config.data_dir);
+  const lastRunAt = await lastProbeAt(config.data_dir);
   const identity = readSshIdentity(config);
   const { consensus, replica, cluster } = await join(config, plainLog, end);
   const log = withNames(plainLog, replica.state);
@@ -74,6 +75,7 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
   const leadership: Leadership = followLeadership(
     {
       meter: metrics,
+      lastRunAt,
       names: nameServiceOf(config.dns, consensus),
       reach,
       operate: runFenceProgram,

@@ -4,9 +4,11 @@ import { json } from "node:stream/consumers";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { standardLease } from "../../src/core/lease/tolerance.ts";
+import { followLeadership } from "../../src/daemon/leadership.ts";
 import { openNotifier } from "../../src/daemon/monitor/notifier.ts";
 import { silentLog } from "../../src/util/log.ts";
 import { leading } from "../core/leader/leading.ts";
+import { fakeMachine } from "../core/leader/link.ts";
 import { database, saver, unit } from "../features/datasets/decisions/database.ts";
 
 const receiver = { status: 204, requests: [] };
@@ -37,9 +39,16 @@ const received = (subject = /./) =>
   receiver.requests.flatMap(({ notifications }) => notifications).filter((one) => subject.test(one.subject));
 const kinds = (subject) => received(subject).map(({ kind, status }) => `${kind} ${status}`);
 
+function diskOf(sinceMs = 0) {
+  let content = JSON.stringify({ sinceMs, notifiedUpTo: "0.0" });
+  const replace = async (_, next) => {
+    content = next;
+  };
+  return { read: async () => content, replace };
+}
+
 /** A member that has just become the leader, and knows only the replicated state. */
-async function notifierOf(cluster, sinceMs = 0) {
-  const disk = { read: async () => JSON.stringify({ sinceMs, notifiedUpTo: "0.0" }) };
+async function notifierOf(cluster, disk = diskOf()) {
   const notifier = await openNotifier(webhook, disk, { ...cluster, log: silentLog, leading: () => cluster });
   const run = async (seconds) => {
     for (let passed = 0; passed < seconds; passed += 2) {
@@ -64,7 +73,7 @@ for (const isLeaderStable of [true, false])
       /^failing over shop.service from machine m1 to machine m2: its machine was lost/,
     );
     assert.is(begun.details.length, 3);
-    assert.match(ended.message, /^shop was down for [\d.]+ s; it is running again$/);
+    assert.match(ended.message, /^shop was down for [\d.]+ s; it is running again on 192.0.2.50$/);
     assert.equal(ended.incident, { ...begun.incident, isOver: true });
     assert.is(receiver.requests[0].authorization, "Bearer x");
   });
@@ -176,7 +185,7 @@ for (const format of [12, 13])
     await cluster.start({ [unit]: service });
     cluster.cutOff("m1");
     await cluster.pass(20_000);
-    await (await notifierOf(cluster, cluster.clock.wall())).run(2);
+    await (await notifierOf(cluster, diskOf(cluster.clock.wall()))).run(2);
     assert.equal(kinds(), [], "the event is older than the webhook");
     const [first, second, third] = await Promise.all([1, 2, 3].map(() => notifierOf(cluster)));
     receiver.status = 503;
@@ -229,6 +238,164 @@ test("a service that passes its health check is healthy again", async () => {
   cluster.cutOff("m1");
   await notifier.run(60);
   assert.match(received(/web/).at(-1).message, "it is healthy again");
+});
+
+for (const [seconds, expected] of [
+  [14, ["data-loss resolved", "recovered resolved"]],
+  [40, ["data-loss occurred", "data-loss resolved"]],
+])
+  test(`a loss is withdrawn if the data prove equal after ${seconds} s`, async () => {
+    const db = await database(standby);
+    const { run } = await notifierOf(db);
+    db.cutOff("m1");
+    await run(seconds);
+    const [{ stay }] = db.state.newestData.get(unit).lostWrites;
+    await db.leader.propose({
+      kind: "lost-writes-compared",
+      unit,
+      stay,
+      outcome: { files: 0, lastWriteAt: 0 },
+    });
+    await run(20);
+    assert.equal(kinds(/db/), ["failover occurred", ...expected]);
+    assert.is(new Set(received(/db/).map(({ incident }) => incident.id)).size, 1);
+    assert.ok(received(/db/).at(-1).incident.isOver);
+  });
+
+const beginnings = () => [...new Set(received().map(({ incident }) => Date.parse(incident.since)))];
+
+test("an incident begins when the machine falls silent, not when it becomes suspect", async () => {
+  const cluster = await leading("m1", "m2");
+  cluster.replica.state.lease = standardLease;
+  await cluster.start(shop);
+  const { run } = await notifierOf(cluster);
+  let silentMs: number | undefined;
+  cluster.machines.m1.link.renew = () => {
+    silentMs ??= cluster.clock.wall();
+    return new Promise(() => {});
+  };
+  delete cluster.machines.m1;
+  await run(60);
+  assert.equal(kinds().sort(), ["failover occurred", "machine-unavailable firing", "recovered resolved"]);
+  assert.equal(beginnings(), [silentMs]);
+});
+
+/** The leader ends now. Its successor is elected 30 s later, and reaches only these machines. */
+async function succeed(cluster, machines, { currentAtMs, lastRunAt }) {
+  cluster.leader.end();
+  await cluster.pass(30_000);
+  const listeners = [];
+  const consensus = {
+    ...cluster.consensus,
+    currentAtMs: () => currentAtMs,
+    onRole: (one) => listeners.push(one),
+  };
+  const connect = async ({ id }, { onRegistered }) => {
+    const { link } = machines[id] ?? (await new Promise(() => {}));
+    await onRegistered(link.registration);
+    return link;
+  };
+  const options = { ...cluster.options, consensus, connect, lastRunAt };
+  const leadership = followLeadership(options, undefined, assert.unreachable);
+  for (const listener of listeners) listener(consensus.status());
+  await cluster.pass(100);
+  return notifierOf({ ...cluster, ...leadership.leading() });
+}
+
+test("the outage of the leader's machine begins before the election", async () => {
+  const cluster = await leading("m1", "m2");
+  await cluster.start(shop);
+  const lostMs = cluster.clock.now();
+  await (await succeed(cluster, { m2: fakeMachine("m2") }, { currentAtMs: lostMs })).run(40);
+  assert.equal(beginnings(), [lostMs]);
+  const { at, downMs } = cluster.replica.state.events.find(({ kind }) => kind === "recovered");
+  assert.is(at - downMs, lostMs);
+});
+
+test("after a power cut of all machines, a service restarts, and was down since the cut", async () => {
+  const cluster = await leading("m1");
+  await cluster.start(shop);
+  const lastRunAt = cluster.clock.wall();
+  await (await succeed(cluster, { m1: fakeMachine("m1", "next-boot") }, { lastRunAt })).run(30);
+  assert.equal(beginnings(), [lastRunAt]);
+  assert.is(received()[0].message, "restarting shop.service on machine m1: its machine was rebooted");
+});
+
+test("an interruption that the machine has survived is not the beginning of its next outage", async () => {
+  const cluster = await leading("m1", "m2");
+  await cluster.start(shop);
+  cluster.cutOff("m1")();
+  await cluster.pass(30_000);
+  const lostMs = cluster.clock.wall();
+  cluster.cutOff("m1");
+  await (await notifierOf(cluster)).run(30);
+  assert.equal(beginnings(), [lostMs]);
+});
+
+test("the end of a failover names the machine on which the service runs, and each attempt", async () => {
+  const cluster = await leading("m1", "m2", "m3");
+  await cluster.start({ [unit]: service });
+  cluster.machines.m2.results.set(`start ${unit}`, "dependency");
+  cluster.cutOff("m1");
+  await (await notifierOf(cluster)).run(60);
+  const [, { message, details }] = received(/db/);
+  assert.match(message, /it is running again on 192.0.2.51$/);
+  assert.equal(
+    details.map((one) => /to machine (\w+)/.exec(one.message)[1]),
+    ["m2", "m3"],
+  );
+});
+
+/** Lets the service on m1 crash after each of these runs, in seconds. */
+async function crashAfter(runs) {
+  const cluster = await leading("m1");
+  await cluster.start({ [unit]: `${service}Restart=always\n` });
+  const { run } = await notifierOf(cluster);
+  for (const seconds of runs) {
+    await run(seconds);
+    cluster.machines.m1.become(unit, "auto-restart");
+    await run(2);
+    cluster.machines.m1.become(unit, "active", undefined, { sinceUs: cluster.clock.wall() * 1000 });
+  }
+  await run(200);
+}
+
+test("one crash, four minutes after a series of them, is no crash loop", async () => {
+  await crashAfter([0, 2, 2, 2, 2, 240]);
+  assert.equal(kinds(), ["unit-restarting firing", "unit-restarting resolved"]);
+  assert.ok(received()[1].downtimeMs < 30_000);
+});
+
+test("the downtime of a crash loop ends when its steady run begins", async () => {
+  await crashAfter([0, 30, 30, 30, 30, 30, 30]);
+  assert.equal(kinds(), ["unit-unhealthy firing", "unit-unhealthy resolved"]);
+  assert.ok(received()[1].downtimeMs < 40_000, received()[1].message);
+});
+
+/** A member that does not lead, and has just started with this disk. */
+function followerOf(cluster, disk, leader) {
+  const status = () => ({ ...cluster.consensus.status(), leader });
+  return notifierOf(
+    { ...cluster, consensus: { ...cluster.consensus, status, currentAtMs: () => 100 } },
+    disk,
+  );
+}
+
+test("a member reports itself as cut off, since it last heard the leader, even if its disk is full", async () => {
+  const disk = { ...diskOf(), replace: () => Promise.reject(new Error("no space left")) };
+  await (await followerOf(await leading("m1"), disk)).run(30);
+  assert.match(received()[0].message, /^member here is cut off/);
+  assert.equal(beginnings(), [100]);
+});
+
+test("a member resolves its alert after a reboot, but not before it has a leader", async () => {
+  const [cluster, disk] = [await leading("m1"), diskOf()];
+  for (const leader of [undefined, undefined, "other"]) {
+    assert.not.ok(kinds().includes("no-quorum resolved"));
+    await (await followerOf(cluster, disk, leader)).run(30);
+  }
+  const [{ id }] = received();
+  assert.equal([...new Set(received().map((one) => one.id))], [id, `${id}/resolved`]);
 });
 
 test.run();

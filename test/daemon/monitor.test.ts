@@ -7,8 +7,8 @@ import { diskProblems } from "../../src/api/contract/health.ts";
 import { parseClusterFile } from "../../src/bootstrap/cluster-file.ts";
 import { memberFiles } from "../../src/bootstrap/member-files.ts";
 import { configSchema } from "../../src/daemon/config.ts";
-import { createDiskProbe } from "../../src/daemon/monitor/monitor.ts";
-import { alertOfEvent } from "../../src/daemon/monitor/notifications.ts";
+import { createDiskProbe, lastProbeAt } from "../../src/daemon/monitor/monitor.ts";
+import { alertOfEvent, announce, conclude } from "../../src/daemon/monitor/notifications.ts";
 import { parseToml } from "../../src/util/toml.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "flotilla-"));
@@ -82,7 +82,7 @@ test("a disk is slow after repeated or hanging syncs, but not after one stall", 
 
 test("low space is a warning, and a disk that is full or cannot be written is critical", async () => {
   const [good, gone] = [directory, join(directory, "gone")].map((path) =>
-    createDiskProbe(path, { now: () => 0 }),
+    createDiskProbe(path, { now: () => 0, wall: () => 5_000 }),
   );
   await Promise.all([good.measure(), gone.measure()]);
   const disks = [
@@ -96,6 +96,24 @@ test("low space is a warning, and a disk that is full or cannot be written is cr
   const large = { ...good.report(), freeBytes: 1e9, sizeBytes: 3e10 };
   assert.is([...diskProblems("m1", large)][0]?.kind, "member-disk-low");
   assert.ok(good.report().sizeBytes >= good.report().freeBytes);
+});
+
+test("a member knows after a restart when it last ran", async () => {
+  const path = mkdtempSync(join(directory, "member-"));
+  assert.is(await lastProbeAt(path), undefined);
+  await createDiskProbe(path, { now: () => 0, wall: () => 7_000 }).measure();
+  assert.is(await lastProbeAt(path), 7_000);
+});
+
+test("the details of a notification are in time order", () => {
+  const events = [3, 1, 2].map((id) => ({ id, kind: "failover", at: new Date(id).toISOString() }));
+  const incident = { name: "db", since: 0, events, firing: [], held: [], healthyAt: 4 };
+  const occasion = { key: "outage/db", wallMs: 5, isOutage: true, units: [] };
+  for (const [{ details }] of [announce(incident, events, occasion), conclude(incident, occasion)])
+    assert.equal(
+      details.map(({ id }) => id),
+      [1, 2, 3],
+    );
 });
 
 test.run();

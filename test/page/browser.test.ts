@@ -164,10 +164,10 @@ test("it fits a telephone, and everybody can read it", async () => {
 
 test("lost writes are no longer shown when their directory is gone", async () => {
   await browser.run(`location.hash = "#/overview"`);
-  await browser.until(shows("shop lost"));
+  await browser.until(shows("shop may have lost"));
   const [{ stay }] = cluster.replica.state.newestData.get("shop.service").lostWrites;
   await cluster.leader.propose({ kind: "lost-writes-located", unit: "shop.service", stay, path: null });
-  await browser.until(`!${shows("shop lost")}`);
+  await browser.until(`!${shows("shop may have lost")}`);
 });
 
 test("without the key of its address nobody gets anything", async () => {

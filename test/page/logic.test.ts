@@ -77,7 +77,7 @@ test("what is not well is said once for each cause", () => {
   ]);
   assert.equal(noticesIn(clusterOf([w1], [unitView("fine.service", w1)])), []);
   cluster.leader = null;
-  assert.is(noticesIn(cluster)[0]?.what, "The cluster has no leader");
+  assert.is(noticesIn(cluster)[0]?.what, "This member reaches no leader");
 });
 
 test("the events of a lost machine are one outage, with its end", () => {

@@ -68,6 +68,16 @@ export const isHealthy = (unit: UnitView): boolean =>
     unit.observed.some((on) => servingStatusOn(unit, on).state === "ready") ||
     (mayBeInactive(unit) && unit.observed.every((on) => statusOn(unit, on).state === "completed")));
 
+/** What to call those of the units that work. Only a health check shows more than that a service runs. */
+export function healthWord(units: readonly UnitView[]): "healthy" | "running" {
+  // A project's own unit and its networks have no check.
+  const services = units.filter(
+    ({ type, compose, runsOnce, partOf }) =>
+      type === "service" && !runsOnce && !partOf && (!compose || compose.service),
+  );
+  return services.length > 0 && services.every(({ health }) => health) ? "healthy" : "running";
+}
+
 /** Why a unit does not run as requested. */
 export function runProblem(view: UnitView): Problem | undefined {
   const { name: unit, observed, health, reasons, rests, pending } = view;
@@ -245,8 +255,9 @@ const DISK_LOW_FRACTION = 0.05;
 /** An election takes several syncs in a row. At 400 ms each, it outlasts the default lease. */
 const SYNC_SLOW_MS = 250;
 
-export const noQuorum: Problem = problem("no-quorum", "The cluster has no leader", {
-  detail: "without quorum, exclusive units stop and nothing fails over",
+/** A member cannot tell whether the others have failed, or only its connections to them. */
+export const noQuorum: Problem = problem("no-quorum", "This member reaches no leader", {
+  detail: "unless the other members have a quorum, exclusive units stop and nothing fails over",
 });
 
 /** Decides what is wrong with the cluster. Every status display and alert shows this result. */
@@ -462,7 +473,7 @@ function* unitProblems({ units, machines }: ClusterView): Generator<Problem> {
     const found = runProblem(unit) ?? unreachable(unit);
     const set = replicas.get(unit.replicaOf ?? "");
     if (found && set) {
-      const summary = `${found.summary} (${set.healthy} of ${set.desired} replicas healthy)`;
+      const summary = `${found.summary} (${set.healthy} of ${set.desired} replicas ready)`;
       yield { ...found, summary, severity: set.healthy > 0 ? "warning" : found.severity };
     } else if (found) yield found;
     // The instances of a replica set share one backup.

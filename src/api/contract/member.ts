@@ -98,6 +98,10 @@ export const clusterEvent = z.strictObject({
     .strictObject({ unit: z.string(), why: z.string() })
     .optional()
     .describe("for `moving`: the failure on the target from which the units return"),
+  since: z
+    .number()
+    .optional()
+    .describe("for `suspect` and `recovered`: when the outage began, on the clock of `at`"),
   machineName: z.string().optional().describe("the current name of the machine, if it has a name"),
   text: z
     .string()

@@ -437,7 +437,7 @@ export const historyEntryView = z
       .number()
       .nullable()
       .describe(
-        "the downtime before this placement, counted from when the previous machine became suspect, the move was committed, or the unit was stopped; excludes the start time; null if the unit was new or was not meant to run",
+        "the downtime before this placement, counted from when the previous machine stopped answering, the move was committed, or the unit was stopped; excludes the start time; null if the unit was new or was not meant to run",
       ),
     missingMs: z
       .number()

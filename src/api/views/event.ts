@@ -54,6 +54,8 @@ export function viewEvent(
     ...(id === undefined ? {} : { id: formatId(id) }),
     ...event,
     ...(stored.kind === "moving" && "failure" in stored && { failure: stored.failure }),
+    ...("silentSince" in stored && { since: stored.silentSince }),
+    ...("downMs" in stored && { since: stored.at - stored.downMs }),
     ...(machineName === undefined ? {} : { machineName }),
     ...(text === event.message ? {} : { text }),
   };

@@ -46,6 +46,9 @@ export type UnitOnMachine = OfUnit & OfMachine;
 /** Text from the command. Every member reads the same text in the log, so its wording is no part of the format. */
 export type WithReason = { reason: string };
 
+/** Format 14: when a machine stopped answering, in ms since the epoch. It dates outages, and no proof rests on it. */
+export type Silence = { silentSince?: number };
+
 /** The fields of each kind of event. They are part of the storage format, and must hold no secret. Features extend this. */
 export interface EventFields extends CoreEvents {}
 
@@ -74,7 +77,7 @@ interface CoreEvents {
   drained: OfMachine;
   undrained: OfMachine;
   draining: OfMachine;
-  suspect: OfMachine & WithReason;
+  suspect: OfMachine & WithReason & Silence;
   reached: OfMachine & { by: readonly string[] };
   lost: OfMachine & { reason: string | null };
   "confirmed-dead": OfMachine & { operator: string };

@@ -5,9 +5,13 @@ import { supports } from "../format.ts";
 import { describeDevice, type FenceDevice } from "../lease/fence-device.ts";
 import type { Proof } from "../lease/proof.ts";
 import { type ApplyContext, decision, done, type Held, refused, request } from "./command.ts";
+import type { Silence } from "./events.ts";
 import { heldChanged, isHeld, noteUnfencedCopy, release } from "./placements.ts";
 import { foreignLease, isAwaited, settleMachine } from "./restore.ts";
 import type { Answer, Capacity, ClusterState, Enrolment, MachineRecord } from "./state.ts";
+
+/** The storage format that introduced `silentSince`. */
+export const SILENCE_FORMAT = 14;
 
 export const machineCommands = {
   enrol: request(setMachine),
@@ -15,11 +19,13 @@ export const machineCommands = {
   "adopt-machine": request(adoptMachine),
   "remove-machine": request(removeMachine),
   "forget-machine": decision(forgetMachine),
-  "machine-up": decision(machineUp, { format: ({ isLeaving }) => isLeaving && 8 }),
+  "machine-up": decision(machineUp, {
+    format: (command) => ("silentSince" in command ? SILENCE_FORMAT : command.isLeaving && 8),
+  }),
   capacity: decision(setCapacity),
   "set-drained": request(setDrained, { format: (command) => "acceptsDataLoss" in command && 7 }),
   drain: decision(drain),
-  suspect: decision(suspect),
+  suspect: decision(suspect, { format: (command) => "silentSince" in command && SILENCE_FORMAT }),
   reached: decision(reached),
   lose: decision(lose, { format: (command) => ("isPartial" in command ? 8 : command.globals && 4) }),
   "set-fence": request(setFence),
@@ -138,7 +144,7 @@ function forgetMachine(ctx: ApplyContext, { machine: id }: { machine: string }):
   return done();
 }
 
-interface MachineUp {
+interface MachineUp extends Silence {
   readonly machine: string;
   readonly bootId: string;
   /** The machine is reachable again, but still shutting down. */
@@ -146,7 +152,7 @@ interface MachineUp {
 }
 
 /** A leader has registered on the machine in this boot, which clears an earlier suspicion. */
-function machineUp(ctx: ApplyContext, { machine: id, bootId, isLeaving }: MachineUp): Answer {
+function machineUp(ctx: ApplyContext, { machine: id, bootId, isLeaving, silentSince }: MachineUp): Answer {
   return change(ctx, id, (machine) => {
     // An adoption is valid for one registration only. If the other cluster takes the machine back, it may keep it.
     const adoptedFrom = null;
@@ -155,10 +161,18 @@ function machineUp(ctx: ApplyContext, { machine: id, bootId, isLeaving }: Machin
     // Only a change of a known boot id proves a reboot. A machine that was enrolled again may still be in the same boot.
     if (hasRebooted) ctx.state.loose.delete(id);
     if (!isLeaving) ctx.tell({ kind: "machine-up", machine: id, hasRebooted });
-    const suspected = machine.bootId === bootId ? null : machine.suspected;
+    const suspected = machine.bootId === bootId ? null : suspicionBeforeReboot(machine, silentSince);
     const status = isLeaving ? shuttingDown : ({ status: "up", statusReason: null } as const);
     return { ...machine, ...status, suspected, bootId, adoptedFrom, fencing: null };
   });
+}
+
+/** A machine can reboot without having been suspect, for example if all members lose power with it. */
+function suspicionBeforeReboot(
+  { status, bootId, suspected }: MachineRecord,
+  at: number | undefined,
+): MachineRecord["suspected"] {
+  return status === "up" && bootId !== null && at !== undefined ? { at, bootId } : suspected;
 }
 
 /** The capacity is recorded for each boot, because a reboot may change it. */
@@ -204,13 +218,19 @@ function drain(ctx: ApplyContext, { machine: id, bootId }: { machine: string; bo
 }
 
 /** Stops all renewals of the machine's lease until the next `machine-up` (lease.md, rule 5). */
-function suspect(ctx: ApplyContext, { machine: id, reason }: { machine: string; reason: string }): Answer {
+function suspect(ctx: ApplyContext, command: { machine: string; reason: string } & Silence): Answer {
+  const { machine: id, reason, silentSince } = command;
   return change(ctx, id, (machine) => {
     if (!isObeying(machine)) return machine;
     const statusReason = machine.status === "draining" ? hasShutDown : reason;
-    ctx.tell({ kind: "suspect", machine: id, reason: statusReason });
+    ctx.tell({
+      kind: "suspect",
+      machine: id,
+      reason: statusReason,
+      ...(silentSince !== undefined && { silentSince }),
+    });
     const { bootId } = machine;
-    const suspected = bootId === null ? null : { at: ctx.at, bootId };
+    const suspected = bootId === null ? null : { at: silentSince ?? ctx.at, bootId };
     return { ...machine, status: "suspect", statusReason, suspected };
   });
 }

@@ -59,7 +59,7 @@ interface Leaving {
   /** The description of the proof. */
   readonly proven: string;
   /**
-   * The start of the downtime: the suspicion of the machine, the decision to move the unit, or else its confirmed stop.
+   * The start of the downtime: the silence of the machine, the decision to move the unit, or else its confirmed stop.
    * Null if the unit was not launched.
    */
   readonly awayFrom: number | null;

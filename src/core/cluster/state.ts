@@ -93,7 +93,7 @@ export interface MachineRecord extends Enrolment {
 }
 
 interface Suspicion {
-  /** Wall-clock time, in milliseconds since the epoch. */
+  /** When the machine fell silent, in ms since the epoch. Before format 14: when it became suspect. */
   readonly at: number;
   readonly bootId: string;
   /** An operator has since confirmed that the machine is off. */

@@ -34,6 +34,8 @@ export interface LeaderContext extends LeaderServices {
   readonly view: View;
   /** The controller of each machine, by machine ID. */
   readonly controllers: ReadonlyMap<string, MachineController>;
+  /** When a leader before this one was last known to work, in ms since the epoch. */
+  readonly leaderlessSince?: number | undefined;
   readonly propose: Propose;
   readonly firstRound: FirstRound;
   readonly setupQueue: SetupQueue;
@@ -69,7 +71,7 @@ export interface LeaderContext extends LeaderServices {
   observed(units: Iterable<string>): void;
 }
 
-export interface LeaderOptions extends LeaderServices {
+export interface LeaderOptions extends LeaderServices, Pick<LeaderContext, "leaderlessSince"> {
   readonly consensus: Consensus;
   readonly replica: Replica;
   readonly epoch: number;

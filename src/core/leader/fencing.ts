@@ -16,6 +16,7 @@ import {
   lossesByDevice,
   type TakeoverTask,
 } from "./decisions/machine-loss.ts";
+import { silenceOf } from "./machines/contact.ts";
 import { resultOf } from "./propose.ts";
 import { agreeOn, type Concern, createQueue, type Part } from "./queue.ts";
 
@@ -311,8 +312,10 @@ export function takeOverLostMachines(context: LeaderContext): Concern<TakeoverTa
   return {
     decide,
     perform: async (id, task) => {
-      if (task.do === "suspect")
-        return void resultOf(await context.propose({ kind: "suspect", machine: id, reason: task.reason }));
+      if (task.do === "suspect") {
+        const suspicion = { machine: id, reason: task.reason, ...silenceOf(context, id) };
+        return void resultOf(await context.propose({ kind: "suspect", ...suspicion }));
+      }
       await context.confirm();
       // The machine may have been up and renewed during the confirmation. From here on no renewal is sent before `lose` is
       // applied: that needs a `machine-up`, which comes after `lose` in the log.

@@ -2,7 +2,7 @@
 
 import { describeProblem, needsAttention, type Problem, subjectOf } from "../../api/contract/problem.ts";
 import type { Alert, Incident, Ledger, LedgerUpdate, Notification } from "../../features/incidents/state.ts";
-import { announce, conclude, DETAILS_MAX, isLoss, type Occasion } from "./notifications.ts";
+import { announce, conclude, DETAILS_MAX, inTimeOrder, isLoss, type Occasion } from "./notifications.ts";
 import { OUTAGE, type Subjects } from "./subjects.ts";
 
 const FIRE_AFTER_MS = 15_000;
@@ -19,11 +19,19 @@ const HELD_MS_MAX = 120_000;
 /** Limits the size of a log entry. The next check continues with the other incidents. */
 const CHANGES_MAX = 50;
 
+interface ObservedEvent {
+  readonly alert: Alert;
+  /** The start of its downtime. */
+  readonly since: number;
+  /** It withdraws the loss that was reported at this time. */
+  readonly lostAt?: number | undefined;
+}
+
 export interface Observation {
   readonly subjects: Subjects;
   readonly problems: readonly Problem[];
-  /** The failovers and data losses since the last update, each with the start of its downtime. */
-  readonly events: readonly { readonly alert: Alert; readonly since: number }[];
+  /** The failovers and data losses since the last update. */
+  readonly events: readonly ObservedEvent[];
   readonly nowMs: number;
   readonly wallMs: number;
   readonly ttlMs: number;
@@ -36,7 +44,10 @@ interface Findings {
   /** The problems that have lasted long enough for a notification. */
   readonly due: Alert[];
   readonly events: Alert[];
+  readonly withdrawals: ObservedEvent[];
   since: number;
+  /** For each problem, since when its unit has been running; infinite while it is down. */
+  readonly runningSince: number[];
 }
 
 /** The times at which a problem was seen, on the monotonic clock. */
@@ -51,6 +62,8 @@ export function createIncidentTracker(
   member: string,
 ): (ledger: Ledger, observation: Observation) => LedgerUpdate {
   const sightings = new Map<string, Sighting>();
+  /** When each open incident will have ended, if nothing fails again. */
+  const ends = new Map<string, number>();
 
   function sight(id: string, isExpected: boolean, nowMs: number): Sighting {
     const sighting = sightings.get(id) ?? { firstMs: nowMs, lastMs: nowMs, expectedMs: nowMs };
@@ -66,15 +79,25 @@ export function createIncidentTracker(
   ): Map<string, Findings> {
     const all = new Map<string, Findings>();
     const findingsOf = (key: string, name: string, since: number): Findings => {
-      const findings = all.get(key) ?? { name, problems: [], due: [], events: [], since };
+      const findings = all.get(key) ?? {
+        name,
+        problems: [],
+        due: [],
+        events: [],
+        withdrawals: [],
+        since,
+        runningSince: [],
+      };
       findings.since = Math.min(findings.since, since);
       all.set(key, findings);
       return findings;
     };
     for (const [key, { name, since }] of ledger.incidents) findingsOf(key, name, since);
-    for (const { alert, since } of events) {
+    for (const event of events) {
+      const { alert, since, lostAt } = event;
       const name = subjects.nameOf(alert.subject);
-      findingsOf(`${OUTAGE}/${name}`, name, since).events.push(alert);
+      if (lostAt === undefined) findingsOf(`${OUTAGE}/${name}`, name, since).events.push(alert);
+      else findingsOf(`${OUTAGE}/${name}`, name, wallMs).withdrawals.push(event);
     }
     const classified = problems.filter(needsAttention).flatMap((problem) => {
       const found = subjects.classify(problem);
@@ -91,7 +114,9 @@ export function createIncidentTracker(
         problem.severity !== "critical" &&
         (down.has(name) || all.has(`${OUTAGE}/${name}`));
       const { firstMs, expectedMs } = sight(id, isConsequence || subjects.isExpected(problem), nowMs);
-      const findings = findingsOf(`${topic}/${name}`, name, Math.round(wallMs - (nowMs - firstMs)));
+      const since = Math.min(wallMs - (nowMs - firstMs), subjects.beganAt(problem) ?? wallMs);
+      const findings = findingsOf(`${topic}/${name}`, name, Math.round(since));
+      findings.runningSince.push(subjects.runningSince(problem) ?? Infinity);
       const alert = alertOf(problem, id, wallMs);
       findings.problems.push(alert);
       if (nowMs - expectedMs >= delayOf(problem, unreachable.has(name), ttlMs)) findings.due.push(alert);
@@ -104,19 +129,28 @@ export function createIncidentTracker(
     const incidents: { key: string; incident: Incident | null }[] = [];
     const notifications: Notification[] = [];
     for (const [key, findings] of collect(ledger, observation)) {
-      if (incidents.length >= CHANGES_MAX && findings.events.length === 0) continue;
+      if (incidents.length >= CHANGES_MAX && findings.events.length + findings.withdrawals.length === 0)
+        continue;
       const [topic = ""] = key.split("/");
       const before = ledger.incidents.get(key) ?? null;
       const occasion = { key, wallMs, isOutage: topic === OUTAGE, units: subjects.unitsOf(findings.name) };
       const isGood = findings.problems.length === 0 && subjects.isKnownGood(findings.name, topic);
+      const endedAt = Math.min(ends.get(key) ?? wallMs, wallMs);
       const { incident, send = [] } = before
-        ? advance(before, findings, isGood, occasion)
+        ? advance(withoutWithdrawn(before, findings), findings, isGood ? endedAt : null, occasion)
         : begin(findings, isGood, occasion);
+      if (incident && findings.problems.length > 0)
+        ends.set(key, Math.max(before ? endedAt : findings.since, ...findings.runningSince));
+      else ends.delete(key);
+      for (const { alert, since } of findings.withdrawals)
+        notifications.push(
+          ...announce({ name: findings.name, since }, [alert], occasion, incident?.since !== since),
+        );
       notifications.push(...send);
       if (JSON.stringify(incident) !== JSON.stringify(before)) incidents.push({ key, incident });
     }
     for (const [id, { lastMs }] of sightings) if (nowMs - lastMs >= RESOLVE_AFTER_MS) sightings.delete(id);
-    return { incidents, notifications, lastAlertId: events.at(-1)?.alert.id };
+    return { incidents, notifications: inTimeOrder(notifications), lastAlertId: events.at(-1)?.alert.id };
   };
 }
 
@@ -173,12 +207,25 @@ function begin(
 const latest = (events: readonly Alert[]): Alert[] =>
   events.toSorted((a, b) => Number(isLoss(a)) - Number(isLoss(b))).slice(-DETAILS_MAX);
 
-function advance(before: Incident, findings: Findings, isGood: boolean, occasion: Occasion): Outcome {
+/** The end of an incident must not report a loss that has been withdrawn. */
+function withoutWithdrawn(incident: Incident, { withdrawals }: Findings): Incident {
+  const isWithdrawn = ({ subject, at }: Alert): boolean =>
+    withdrawals.some(({ alert, lostAt }) => alert.subject === subject && lostAt === Date.parse(at));
+  return { ...incident, events: incident.events.filter((event) => !isLoss(event) || !isWithdrawn(event)) };
+}
+
+function advance(
+  before: Incident,
+  findings: Findings,
+  goodSince: number | null,
+  occasion: Occasion,
+): Outcome {
   const { wallMs } = occasion;
+  const isGood = goodSince !== null;
   const events = latest([...before.events, ...findings.events]);
   const held = events.filter((event) => before.held.includes(event.id) || findings.events.includes(event));
   const hasRelapsed = findings.problems.length > 0 || !findings.events.every(isLoss);
-  const healthyAt = (hasRelapsed ? null : before.healthyAt) ?? (isGood ? wallMs : null);
+  const healthyAt = (hasRelapsed ? null : before.healthyAt) ?? goodSince;
   const incident = { ...before, events, held: idsOf(held), healthyAt };
   if (isGood && wallMs - (healthyAt ?? wallMs) >= RESOLVE_AFTER_MS)
     return { incident: null, send: conclude(incident, occasion) };

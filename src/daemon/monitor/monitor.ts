@@ -1,5 +1,5 @@
 import { constants } from "node:fs";
-import { open, rm, statfs } from "node:fs/promises";
+import { open, readFile, rm, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { diskProblems } from "../../api/contract/health.ts";
 import { type MemberDisk, type MemberReport, memberReport } from "../../api/contract/member.ts";
@@ -103,7 +103,11 @@ interface DiskProbe {
 }
 
 /** An idle cluster appends nothing to its log, so only a probe finds a bad disk before an election depends on it. */
-export function createDiskProbe(path: string, clock: Pick<Clock, "now">, sync = syncProbeFile): DiskProbe {
+export function createDiskProbe(
+  path: string,
+  clock: Pick<Clock, "now" | "wall">,
+  sync = syncProbeFile,
+): DiskProbe {
   let samples = new Array<number>(SAMPLES).fill(0);
   let freeBytes: number | undefined;
   let sizeBytes: number | undefined;
@@ -134,11 +138,20 @@ export function createDiskProbe(path: string, clock: Pick<Clock, "now">, sync = 
   };
 }
 
+const probeFile = "disk-probe";
+
+/** When the disk was last probed, which dates a power cut of all members. Earlier releases wrote no time. */
+export async function lastProbeAt(directory: string): Promise<number | undefined> {
+  // The next probe reports a file that cannot be used.
+  const text = await readFile(join(directory, probeFile), "utf8").catch(() => "");
+  return Date.parse(text.trim()) || undefined;
+}
+
 /** Returns the duration of the sync in milliseconds. */
-async function syncProbeFile(directory: string, clock: Pick<Clock, "now">): Promise<number> {
-  const file = await open(join(directory, "disk-probe"), constants.O_WRONLY | constants.O_CREAT, 0o600);
+async function syncProbeFile(directory: string, clock: Pick<Clock, "now" | "wall">): Promise<number> {
+  const file = await open(join(directory, probeFile), constants.O_WRONLY | constants.O_CREAT, 0o600);
   try {
-    await file.write("\n");
+    await file.write(`${new Date(clock.wall()).toISOString()}\n`);
     const startedMs = clock.now();
     await file.datasync();
     return clock.now() - startedMs;

@@ -1,7 +1,7 @@
 // The contents of notifications.
 
-import { isLaunched } from "../../api/contract/health.ts";
-import type { Severity } from "../../api/contract/problem.ts";
+import { healthWord, isLaunched } from "../../api/contract/health.ts";
+import { callMachine, type Severity } from "../../api/contract/problem.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { type EventId, formatId } from "../../api/views/event.ts";
 import { type ClusterEvent, worded } from "../../core/cluster/events.ts";
@@ -15,7 +15,7 @@ import { spanWords } from "../../page/names.ts";
 
 type History = Pick<ClusterState, "events" | "stays" | "machines">;
 
-/** Returns an alert if the event is a failover or a loss of data. */
+/** Returns an alert if the event is a failover, a loss of data, or the withdrawal of a loss. */
 export function alertOfEvent(history: History, event: ClusterEvent, id: EventId): Alert | undefined {
   const { unit = "", at } = event;
   const [previous, current] = (history.stays.get(unit) ?? []).filter(({ since }) => since <= at).slice(-2);
@@ -28,6 +28,8 @@ export function alertOfEvent(history: History, event: ClusterEvent, id: EventId)
     at: new Date(at).toISOString(),
     message: nameMachines(message, history.machines).replace(/ \([0-9a-f]{32}\)/g, ""),
   });
+  if (withdrawnLossAt(event) !== undefined)
+    return { ...occurred("data-loss", "info", worded(event).message), status: "resolved" };
   // The very first placement has no earlier writes to lose.
   const missingMs = current ? current.missingMs : (previous?.missingMs ?? 0);
   const lacksWrites = event.kind === "data-restored" && missingMs !== 0;
@@ -37,9 +39,16 @@ export function alertOfEvent(history: History, event: ClusterEvent, id: EventId)
   if (event.kind === "failed-over") return occurred("failover", "warning", worded(event).message);
   if (event.kind !== "placed" || !previous || !current || !wasForcedOut(history, unit, previous))
     return undefined;
-  const route = `from machine ${previous.machine} to machine ${current.machine}`;
-  return occurred("failover", "warning", `failing over ${unit} ${route}: ${previous.left?.why}`);
+  const action =
+    previous.machine === current.machine
+      ? `restarting ${unit} on`
+      : `failing over ${unit} from machine ${previous.machine} to`;
+  return occurred("failover", "warning", `${action} machine ${current.machine}: ${previous.left?.why}`);
 }
+
+/** If the event shows that a failover lost nothing: the time of the event that reported the loss. */
+export const withdrawnLossAt = (event: ClusterEvent): number | undefined =>
+  "lostAt" in event && event.files === 0 ? event.lostAt : undefined;
 
 /** Whether a launched unit left its machine because the machine or the unit failed, and not by plan. */
 function wasForcedOut(
@@ -55,7 +64,7 @@ function wasForcedOut(
   // A unit that cannot move waits for a planned reboot.
   if (reboot?.kind === "reboot-turn" && !leaving && ["stopped", "new-boot"].includes(left.proof))
     return false;
-  if (left.proof !== "stopped") return true;
+  if (left.proof !== "stopped" || left.cause === "failed-start") return true;
   const during = events.filter(
     (event) => event.machine === machine && event.at >= since && event.at <= left.at,
   );
@@ -67,12 +76,13 @@ function wasForcedOut(
 }
 
 /** When the downtime began that led to this event. */
-export function downtimeStartOf(
-  { stays, events, downSince }: ClusterState,
-  { unit = "", kind, at }: ClusterEvent,
-): number {
-  if (kind === "placed")
-    return stays.get(unit)?.findLast(({ left }) => left && left.at <= at)?.left?.awayFrom ?? at;
+export function downtimeStartOf({ stays, events, downSince }: ClusterState, event: ClusterEvent): number {
+  const { unit = "", kind } = event;
+  const at = withdrawnLossAt(event) ?? event.at;
+  const isOrigin = ({ left }: HistoryEntry): boolean =>
+    left !== null && left.at <= at && left.cause !== "failed-start";
+  if (kind === "placed" || kind === "writes-compared")
+    return stays.get(unit)?.findLast(isOrigin)?.left?.awayFrom ?? at;
   if (kind !== "failed-over") return at;
   const { template } = parseUnitName(unit);
   const election = events.findLast(
@@ -85,6 +95,9 @@ export const DETAILS_MAX = 20;
 
 export const isLoss = ({ kind }: Alert): boolean => kind === "data-loss";
 
+export const inTimeOrder = <Each extends Alert>(alerts: readonly Each[]): Each[] =>
+  alerts.toSorted((a, b) => Date.parse(a.at) - Date.parse(b.at));
+
 /** The circumstances of a notification. */
 export interface Occasion {
   readonly key: string;
@@ -95,7 +108,7 @@ export interface Occasion {
 
 /** One notification for all these alerts. It takes its fields from the first, or from the same alert of the main unit. */
 export function announce(
-  { name, since }: Incident,
+  { name, since }: Pick<Incident, "name" | "since">,
   alerts: readonly Alert[],
   { key }: Occasion,
   isOver = false,
@@ -105,7 +118,7 @@ export function announce(
   const isMain = ({ kind, subject }: Alert): boolean =>
     kind === first.kind && [name, `${name}.service`].includes(subject);
   const lead = (first.status === "occurred" && alerts.find(isMain)) || first;
-  const details = [...new Set([lead, ...alerts])].slice(0, DETAILS_MAX);
+  const details = inTimeOrder([...new Set([lead, ...alerts])].slice(0, DETAILS_MAX));
   return [
     {
       ...lead,
@@ -134,18 +147,15 @@ export function conclude(incident: Incident, occasion: Occasion): Notification[]
     ...alert,
     ...(isOutage && { message: describeOutage(incident, downtimeMs, occasion), downtimeMs }),
     incident: { id: `${key}/${since}`, name, since: new Date(since).toISOString(), isOver: true },
-    details: [...events, ...resolved],
+    details: inTimeOrder([...events, ...resolved]),
   }));
 }
 
-/** Only a health check shows that a service works. A project's own unit and its networks have none. */
 function describePresent(launched: readonly UnitView[]): string {
   if (launched.length === 0) return "it has been stopped";
-  const services = launched.filter(
-    ({ type, compose, runsOnce }) => type === "service" && !runsOnce && (!compose || compose.service),
-  );
-  const isChecked = services.length > 0 && services.every(({ health }) => health?.status === "healthy");
-  return `it is ${isChecked ? "healthy" : "running"} again`;
+  const serving = launched.filter(({ replication }) => !replication || replication.role === "primary");
+  const [place, ...others] = new Set(serving.flatMap(({ machine }) => (machine ? callMachine(machine) : [])));
+  return `it is ${healthWord(launched)} again${place && others.length === 0 ? ` on ${place}` : ""}`;
 }
 
 function describeOutage(

@@ -12,19 +12,21 @@ import type { Consensus } from "../../core/raft/consensus.ts";
 import type { Disk } from "../../core/raft/disk.ts";
 import {
   emptyLedger,
+  type Incident,
   type Ledger,
   type LedgerUpdate,
   type Notification,
   OUTBOX_MAX,
   updateLedger,
 } from "../../features/incidents/state.ts";
-import type { Clock } from "../../util/clock.ts";
+import { type Clock, sleep } from "../../util/clock.ts";
+import { limitConcurrency } from "../../util/concurrency.ts";
 import { describeError } from "../../util/error.ts";
 import type { Log } from "../../util/log.ts";
 import type { Config } from "../config.ts";
 import { createIncidentTracker, type Observation } from "./incidents.ts";
-import { alertOfEvent, downtimeStartOf } from "./notifications.ts";
-import { clusterAlone, subjectsOf } from "./subjects.ts";
+import { alertOfEvent, downtimeStartOf, withdrawnLossAt } from "./notifications.ts";
+import { memberAlone, subjectsOf } from "./subjects.ts";
 
 export interface NotifierOptions {
   readonly consensus: Consensus;
@@ -41,7 +43,7 @@ export interface Notifier {
   checkQuorum(): Promise<void>;
   /** Sends the queued notifications, unless the backoff after a failure has not passed. */
   deliver(): Promise<void>;
-  /** Stores the position in the events, so that a restart repeats no old ones. */
+  /** Stores the position in the events and this member's own alerts, so that it continues with both after a restart. */
   save(): Promise<void>;
   /** Another member has delivered the events up to this ID. */
   skipTo(id: string | undefined): void;
@@ -49,12 +51,19 @@ export interface Notifier {
 }
 
 export const progressFile = "webhook.json";
-const progressSchema = z.object({ sinceMs: z.number(), notifiedUpTo: z.string() });
+const progressSchema = z.object({
+  sinceMs: z.number(),
+  notifiedUpTo: z.string(),
+  incidents: z.array(z.tuple([z.string(), z.custom<Incident>()])).default([]),
+  outbox: z.array(z.custom<Notification>()).default([]),
+});
 
 const BATCH_MAX = 100;
 const RETRY_MS_MAX = 60_000;
 /** After a planned reboot or an upgrade, a member needs some time to hear from the leader. */
 const STARTUP_MS = 15_000;
+/** How long an alert waits to be stored. A disk that hangs must not hold it back. */
+const SAVE_MS_MAX = 2_000;
 
 /** A ledger, with the means to change it. */
 interface Store {
@@ -62,8 +71,7 @@ interface Store {
   update(update: LedgerUpdate): Promise<unknown>;
 }
 
-function storeInMemory(): Store {
-  const ledger = emptyLedger();
+function storeInMemory(ledger: Ledger = emptyLedger()): Store {
   return { ledger, update: async (update) => updateLedger(ledger, update) };
 }
 
@@ -75,17 +83,21 @@ export async function openNotifier(
 ): Promise<Notifier> {
   const stored = await readProgress(disk, log);
   const sinceMs = stored?.sinceMs ?? clock.wall();
-  let saved = stored?.notifiedUpTo;
+  let saved = JSON.stringify(stored);
+  const inTurn = limitConcurrency(1);
   const { state } = replica;
-  const startedMs = clock.now();
+  const observeQuorum = createQuorumObserver(consensus, clock);
   const trackQuorum = createIncidentTracker(consensus.id);
   let trackCluster = createIncidentTracker(consensus.id);
   const sender = createSender((batch) => postWebhook(webhook, consensus.id, batch), clock, log);
-  const quorum = storeInMemory();
+  const quorum = storeInMemory({
+    incidents: new Map(stored?.incidents),
+    outbox: stored?.outbox ?? [],
+    lastAlertId: null,
+  });
   /** Used while members of an earlier release cannot store the ledger. */
   let unreplicated = storeInMemory();
   let position: EventId = { index: 0, place: 0 };
-  let hasSeenLeader = false;
 
   const skipTo = (text: string | undefined): void => {
     const id = parseId(text ?? "");
@@ -102,7 +114,7 @@ export async function openNotifier(
       .filter(({ id, event }) => isAfter(id, position) && isAfter(id, last) && event.at >= sinceMs)
       .flatMap(({ id, event }) => {
         const alert = alertOfEvent(state, event, id);
-        return alert ? { alert, since: downtimeStartOf(state, event) } : [];
+        return alert ? { alert, since: downtimeStartOf(state, event), lostAt: withdrawnLossAt(event) } : [];
       })
       .slice(0, BATCH_MAX);
   }
@@ -114,7 +126,20 @@ export async function openNotifier(
     if (incidents.length + notifications.length > 0 || update.lastAlertId) await store.update(update);
   }
 
-  skipTo(saved);
+  async function save(): Promise<void> {
+    const { incidents, outbox } = quorum.ledger;
+    const text = JSON.stringify({
+      sinceMs,
+      notifiedUpTo: formatId(position),
+      incidents: [...incidents],
+      outbox,
+    });
+    if (text === saved) return;
+    await disk.replace(progressFile, Buffer.from(text));
+    saved = text;
+  }
+
+  skipTo(stored?.notifiedUpTo);
   return {
     skipTo,
     report: () => ({ notifiedUpTo: formatId(position), webhookError: sender.error() }),
@@ -138,34 +163,36 @@ export async function openNotifier(
       const { ttlMs } = state.lease;
       await record(store, trackCluster(ledger, { subjects, problems, events, nowMs, wallMs, ttlMs }));
     },
-    checkQuorum: () => {
-      const { leader, voters } = consensus.status();
-      const [nowMs, wallMs] = [clock.now(), clock.wall()];
-      hasSeenLeader ||= leader !== undefined;
-      // A new member has no leader until it has been added to the cluster.
-      const isLost =
-        leader === undefined &&
-        voters.includes(consensus.id) &&
-        (hasSeenLeader || nowMs - startedMs >= STARTUP_MS);
-      const problems = isLost
-        ? [{ ...noQuorum, detail: `${noQuorum.detail} (as seen by member ${consensus.id})` }]
-        : [];
-      const { ttlMs } = replica.state.lease;
-      return record(
-        quorum,
-        trackQuorum(quorum.ledger, { subjects: clusterAlone, problems, events: [], nowMs, wallMs, ttlMs }),
-      );
-    },
-    deliver: () => {
+    checkQuorum: () => record(quorum, trackQuorum(quorum.ledger, observeQuorum(state.lease.ttlMs))),
+    deliver: async () => {
+      // The fence may be about to reboot this machine. The periodic `save` reports a failure.
+      if (quorum.ledger.outbox.length > 0)
+        await Promise.race([Promise.allSettled([inTurn(save)]), sleep(clock, SAVE_MS_MAX)]);
       const here = leading();
       return sender.flush([quorum, unreplicated, ...(here ? [replicated(here)] : [])]);
     },
-    save: async () => {
-      const notifiedUpTo = formatId(position);
-      if (notifiedUpTo === saved) return;
-      await disk.replace(progressFile, Buffer.from(JSON.stringify({ sinceMs, notifiedUpTo })));
-      saved = notifiedUpTo;
-    },
+    save: () => inTurn(save),
+  };
+}
+
+function createQuorumObserver(consensus: Consensus, clock: Clock): (ttlMs: number) => Observation {
+  const startedMs = clock.now();
+  let hasSeenLeader = false;
+  return (ttlMs) => {
+    const { leader, voters } = consensus.status();
+    const [nowMs, wallMs] = [clock.now(), clock.wall()];
+    hasSeenLeader ||= leader !== undefined;
+    // A new member has no leader until it has been added to the cluster.
+    const isLost =
+      leader === undefined &&
+      voters.includes(consensus.id) &&
+      (hasSeenLeader || nowMs - startedMs >= STARTUP_MS);
+    const problems = isLost
+      ? [{ ...noQuorum, summary: `member ${consensus.id} is cut off, and reaches no leader` }]
+      : [];
+    const heardMs = consensus.currentAtMs();
+    const subjects = memberAlone(leader !== undefined, heardMs && wallMs - (nowMs - heardMs));
+    return { subjects, problems, events: [], nowMs, wallMs, ttlMs };
   };
 }
 

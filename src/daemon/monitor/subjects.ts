@@ -1,8 +1,9 @@
 // Assigns problems to incidents, and tells the side effects of planned work from failures.
 
-import { type ClusterView, isHealthy, isLaunched } from "../../api/contract/health.ts";
+import { type ClusterView, isHealthy, isLaunched, isRunning } from "../../api/contract/health.ts";
 import { callMachine, type Problem, type ProblemKind, subjectOf } from "../../api/contract/problem.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
+import { isObeying } from "../../core/cluster/machines.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { projectOf } from "../../features/containers/options/compose.ts";
 
@@ -13,6 +14,10 @@ export interface Subjects {
   unitsOf(name: string): readonly UnitView[];
   /** Problems with the same name and topic are one incident. Undefined: the problem needs no notification. */
   classify(problem: Problem): { readonly name: string; readonly topic: string } | undefined;
+  /** When the outage began that causes the problem, in ms since the epoch, if that is recorded. */
+  beganAt(problem: Problem): number | undefined;
+  /** A crash loop stays a problem until a run has lasted. This is when the present run began. */
+  runningSince(problem: Problem): number | undefined;
   /** Whether work that is under way explains the problem. */
   isExpected(problem: Problem): boolean;
   /** The absence of problems proves nothing while a unit starts, or before a new leader has reached its machine. */
@@ -60,6 +65,19 @@ function isStoppedByUser(unit: UnitView, group: readonly UnitView[]): boolean {
   const mayStartIt = (other: UnitView): boolean =>
     isLaunched(other) && !other.partOf && other.type !== "mount";
   return projectOf(unit) !== undefined || !group.some(mayStartIt);
+}
+
+function outageStartOf(state: View["state"], { kind, unit = "", machine }: Problem): number | undefined {
+  if (kind !== "machine-unavailable" && !outageKinds.includes(kind)) return undefined;
+  const host = state.machines.get(machine?.id ?? "");
+  return state.downSince.get(unit) ?? (host && !isObeying(host) ? host.suspected?.at : undefined);
+}
+
+function recoveringSince(unit: UnitView | undefined): number | undefined {
+  const { health, observed = [] } = unit ?? {};
+  const starts = observed.flatMap(({ since }) => (since ? Date.parse(since) : []));
+  const isRecovering = health?.code === "crash-loop" && observed.every(isRunning);
+  return isRecovering && starts.length > 0 ? Math.max(...starts) : undefined;
 }
 
 export function subjectsOf(
@@ -130,6 +148,8 @@ export function subjectsOf(
         return { name, topic: kind };
       return { name, topic: view?.replication && problem.severity !== "critical" ? "redundancy" : OUTAGE };
     },
+    beganAt: (problem) => outageStartOf(state, problem),
+    runningSince: ({ unit = "" }) => recoveringSince(views.get(unit)),
     isExpected: ({ kind, unit = "" }) => {
       const view = views.get(unit);
       const isSlowStart = kind === "unit-unhealthy" && view?.health?.code === "slow-start";
@@ -163,10 +183,12 @@ export function subjectsOf(
 }
 
 /** A member that does not lead can judge only quorum. */
-export const clusterAlone: Subjects = {
+export const memberAlone = (hasLeader: boolean, heardAt: number | undefined): Subjects => ({
   nameOf: (unit) => unit,
   unitsOf: () => [],
   classify: ({ kind }) => ({ name: "cluster", topic: kind }),
+  beganAt: () => heardAt,
+  runningSince: () => undefined,
   isExpected: () => false,
-  isKnownGood: () => true,
-};
+  isKnownGood: () => hasLeader,
+});

@@ -16,6 +16,7 @@ import { type FakeMachine, fakeMachine } from "./link.ts";
 /** A real leader of a cluster without Raft, on machines that do what they are told. */
 export interface Leading {
   readonly leader: Leader;
+  readonly options: LeaderOptions;
   readonly requests: Requests;
   readonly consensus: Consensus;
   readonly clock: VirtualClock;
@@ -76,10 +77,11 @@ export async function leading(...enrolled: readonly (string | Enrolment)[]): Pro
   };
   const logged: string[] = [];
   const log: LeaderOptions["log"] = (_, message) => void logged.push(message);
-  const leader = lead({
+  const options: LeaderOptions = {
     ...{ consensus, replica, epoch: term, clock, random: () => 0.5, log, clockRatePpm: 1500 },
     ...{ connect, reach, operate, backup: (...asked) => made.backup(...asked) },
-  });
+  };
+  const leader = lead(options);
   const requests = createRequests(leader);
   const pass = async (ms: number) => {
     await new Promise(setImmediate);
@@ -88,7 +90,7 @@ export async function leading(...enrolled: readonly (string | Enrolment)[]): Pro
   await pass(500);
   let key = 0;
   const made: Leading = {
-    ...{ leader, requests, consensus, clock, replica, machines, logged, pass },
+    ...{ leader, options, requests, consensus, clock, replica, machines, logged, pass },
     backup: () => Promise.reject(new Error("not in this test")),
     home: (unit) => replica.state.placements.get(unit)?.machine,
     start: async (units) => {

@@ -67,6 +67,7 @@ test("a failover reaches the webhook, and events --follow that was connected to 
     await waitUntil(LIMIT_MS, "the earlier events", async () => output.includes("app.service"));
     // Without the partition, the shared kernel would close the connections of the killed processes.
     await m1.partition();
+    const cutMs = Date.now();
     await m1.kill();
     await waitUntil(LIMIT_MS, "the event of the loss", async () => /m1.* is lost/.test(output));
     await untilNotified("failover");
@@ -74,6 +75,13 @@ test("a failover reaches the webhook, and events --follow that was connected to 
       received.find(({ kind }) => kind === "failover").message,
       /^failing over app.service from machine m1 to machine m[23]:/,
     );
+    const { events } = await client(m2).call("GET /v1/events");
+    const { at, since } = events.findLast(
+      ({ kind, machineName }) => kind === "suspect" && machineName === "m1",
+    );
+    console.log(`the outage is dated ${since - cutMs} ms after the cut, and the suspicion ${at - cutMs} ms`);
+    assert.ok(since < at);
+    assert.is(Date.parse(received.find(({ kind }) => kind === "failover").incident.since), since);
   } finally {
     follower.kill();
   }
@@ -83,6 +91,16 @@ test("the last member reports the loss of quorum", async () => {
   received.length = 0;
   await m2.kill();
   await untilNotified("no-quorum");
+});
+
+test("it resolves that alert after a power cut of its own", async () => {
+  const { id, message } = received.find(({ kind }) => kind === "no-quorum");
+  assert.match(message, /^member m3\S* is cut off/);
+  await m3.kill();
+  await Promise.all([m2.boot(), m3.boot()]);
+  await waitUntil(2 * LIMIT_MS, "the resolution", async () =>
+    received.some((one) => one.id === `${id}/resolved`),
+  );
 });
 
 test.run();

@@ -31,6 +31,8 @@ export interface ObservedMachine {
   readonly keptSinceMs: number;
   /** When the machine accepted this leader's registration; undefined: it has not. */
   readonly obeysSinceMs: number | undefined;
+  /** Since when the machine has not answered, in ms since the epoch; undefined: it answers. */
+  readonly silentSince: number | undefined;
   /** Until this time, a lost connection does not make the machine suspect. */
   readonly toleratedUntilMs: number;
   readonly lease: Pick<MachineLease, "sentUntilMs">;

@@ -1,5 +1,6 @@
 import { describeError, FlotillaError } from "../../../util/error.ts";
-import { isShuttingDown } from "../../cluster/machines.ts";
+import type { Silence } from "../../cluster/events.ts";
+import { isShuttingDown, SILENCE_FORMAT } from "../../cluster/machines.ts";
 import type { MachineLink, Registration } from "../../machine/link.ts";
 import type { LeaderContext } from "../context.ts";
 import { createMachineLease, type MachineLease } from "./lease.ts";
@@ -8,7 +9,7 @@ import { createMachineLease, type MachineLease } from "./lease.ts";
 export interface Contact {
   readonly lease: MachineLease;
   /** A new connection has registered, which ends the former one. */
-  registered(): void;
+  registered(to: Registration): void;
   /** The machine is ready over this connection. */
   ready(link: MachineLink): void;
   /** Takes a connection out of use without suspecting the machine. If it was ready, it still renews the lease. */
@@ -24,7 +25,11 @@ interface ContactOptions {
   readonly context: LeaderContext;
   readonly machineId: string;
   /** The fields of ObservedMachine that the contact maintains. */
-  readonly seen: { obeysSinceMs: number | undefined; toleratedUntilMs: number };
+  readonly seen: {
+    obeysSinceMs: number | undefined;
+    silentSince: number | undefined;
+    toleratedUntilMs: number;
+  };
   /** How long a retired connection stays open. A machine that accepts no new one cannot be managed, and must lose its lease. */
   readonly limitMs: () => number;
   readonly onAway: () => void;
@@ -46,17 +51,19 @@ export function createContact({ context, machineId, seen, limitMs, onAway }: Con
   let current: MachineLink | undefined;
   let retired: RetiredConnection | undefined;
 
-  const lease = createMachineLease(machineId, context, (to, reason, answer) => {
+  const lease = createMachineLease(machineId, context, (to, reason, answer, silenceMs) => {
     const wasRetired = retired !== undefined;
     retire(reason);
     if (to !== retired?.registration) return to.close(reason);
     seen.obeysSinceMs = undefined;
+    seen.silentSince ??= clock.wall() - silenceMs;
     if (wasRetired) reportAbsence();
     void answer.then((isAccepted) => isAccepted && resume(to));
   });
   const resume = (to: Registration): void => {
     if (to !== retired?.registration || !retired.mayRenew()) return;
     seen.obeysSinceMs = clock.now();
+    seen.silentSince = undefined;
     void withdrawEarly(context, to);
   };
   const retire = (reason: FlotillaError): void => {
@@ -85,6 +92,7 @@ export function createContact({ context, machineId, seen, limitMs, onAway }: Con
     current = undefined;
     if (!retired) {
       seen.obeysSinceMs = undefined;
+      seen.silentSince ??= clock.wall();
       lease.use(undefined);
     }
     reportAbsence();
@@ -97,12 +105,14 @@ export function createContact({ context, machineId, seen, limitMs, onAway }: Con
   const tolerate = (): void => {
     seen.toleratedUntilMs = clock.now() + INTERRUPTION_MS_MAX;
   };
-  const registered = (): void => {
+  const registered = (to: Registration): void => {
     closeRetired();
     seen.obeysSinceMs = clock.now();
+    if (!isUnnoticedReboot(context, to)) seen.silentSince = undefined;
   };
   const ready = (link: MachineLink): void => {
     current = link;
+    seen.silentSince = undefined;
   };
   const replace = (link: MachineLink, message: string): void => {
     const reason = new FlotillaError("renewed", message, { at: machineId });
@@ -111,6 +121,19 @@ export function createContact({ context, machineId, seen, limitMs, onAway }: Con
     else link.close(reason);
   };
   return { lease, registered, ready, replace, lost, tolerate, end: closeRetired };
+}
+
+/** No suspicion has recorded the silence before such a reboot, so `machine-up` must do that. */
+function isUnnoticedReboot({ view }: LeaderContext, { inventory }: Registration): boolean {
+  const machine = view.state.machines.get(inventory.machineId);
+  return machine?.status === "up" && machine.bootId !== inventory.bootId;
+}
+
+/** The beginning of a machine's outage, for the command that reports it. */
+export function silenceOf({ view, controllers, clock }: LeaderContext, machine: string): Silence {
+  const since = controllers.get(machine)?.silentSince;
+  if (since === undefined || view.state.format < SILENCE_FORMAT) return {};
+  return { silentSince: Math.floor(Math.min(since, clock.wall())) };
 }
 
 const disconnect = ({ close, inventory }: Registration): void =>

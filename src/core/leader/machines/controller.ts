@@ -20,7 +20,7 @@ import type { LeaderContext } from "../context.ts";
 import { heldOn } from "../decisions/machine-loss.ts";
 import type { ObservedMachine } from "../decisions/situation.ts";
 import { proposeUntilTaken, resultOf } from "../propose.ts";
-import { createContact, withdrawEarly } from "./contact.ts";
+import { createContact, silenceOf, withdrawEarly } from "./contact.ts";
 import { Lapse, type MachineLease, startGuards } from "./lease.ts";
 import { keepConnecting, type Serve } from "./reconnection.ts";
 import { createUnitQueue, type UnitQueue } from "./unit-queue.ts";
@@ -67,9 +67,10 @@ type Observation = {
   >]: MachineController[Key];
 } & { link: MachineController["link"] };
 
-const initialObservation = (keptSinceMs: number): Observation => ({
+const initialObservation = ({ clock, leaderlessSince }: LeaderContext): Observation => ({
   phase: "connecting",
-  keptSinceMs,
+  keptSinceMs: clock.now(),
+  silentSince: leaderlessSince ?? clock.wall(),
   obeysSinceMs: undefined,
   toleratedUntilMs: 0,
   problem: undefined,
@@ -111,9 +112,9 @@ export function createMachineController(
   context: LeaderContext,
   events: MachineEvents,
 ): MachineController {
-  const { clock, view, log } = context;
+  const { view, log } = context;
   const over = new AbortController();
-  const seen = initialObservation(clock.now());
+  const seen = initialObservation(context);
   const limitMs = (): number => setupLimitMs(view.state);
   const onAway = () => over.signal.aborted || events.onAway(machineId);
   const contact = createContact({ context, machineId, seen, limitMs, onAway });
@@ -127,7 +128,7 @@ export function createMachineController(
     refuseUnadopted(view.state, machine);
     const onRegistered = async (to: Registration): Promise<void> => {
       attempt.isRegistered = true;
-      contact.registered();
+      contact.registered(to);
       const mayBeSuspect = seen.phase === "away" || !isUp(view, machineId);
       if (mayBeSuspect && !attempt.followsFailedSetup && runsOnlyAssignedUnits(view, machineId, to.inventory))
         await withdrawEarly(context, to);
@@ -423,7 +424,7 @@ async function admit({ context, machineId, link, observedUnits }: PrepareOptions
   const { bootId } = link.inventory;
   const up = { kind: "machine-up", machine: machineId, bootId } as const;
   const before = context.view.state.machines.get(machineId);
-  let decisions: Decision[] = [up];
+  let decisions: Decision[] = [{ ...up, ...silenceOf(context, machineId) }];
   // Older members need two commands. They are proposed together, so that nothing is placed there in between.
   if (before && isShuttingDown(before) && (await link.isLeaving()))
     decisions = supports(context.view.state, "lasting-shutdown")

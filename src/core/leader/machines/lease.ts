@@ -129,7 +129,12 @@ const SILENCE_PER_TTL = 1 / 3;
 const GUARDS_TAKE_UP_MS = 1_000;
 
 /** Called when a renewal is overdue. `answer` tells whether it is accepted in the end. */
-export type SilenceListener = (to: Registration, reason: FlotillaError, answer: Promise<boolean>) => void;
+export type SilenceListener = (
+  to: Registration,
+  reason: FlotillaError,
+  answer: Promise<boolean>,
+  silenceMs: number,
+) => void;
 
 export function createMachineLease(
   machineId: string,
@@ -254,7 +259,12 @@ function unlessOverdue(
   return new Promise((resolve) => {
     const giveUp = (): void => {
       const message = `no response for ${Math.round(silenceMs)} ms`;
-      onSilence(to, new FlotillaError("machine-silent", message, { at: to.inventory.machineId }), answer);
+      onSilence(
+        to,
+        new FlotillaError("machine-silent", message, { at: to.inventory.machineId }),
+        answer,
+        silenceMs,
+      );
       resolve(false);
     };
     // If this process was held up, the answer may have arrived unread. It is read before the second timer.
