@@ -2,6 +2,7 @@ import type { HostPackage } from "./tools/rig/install.ts";
 
 /** Programs that tests run on the host. `just ci` and `just test-all` install them; `npm test` never does. */
 export const hostPackages: readonly HostPackage[] = [
+  { name: "acl", provides: "setfacl" },
   { name: "awscli", provides: "/usr/bin/aws" },
   { name: "btrfs-progs", provides: "mkfs.btrfs" },
   { name: "caddy", provides: "/usr/bin/caddy" },
@@ -11,6 +12,7 @@ export const hostPackages: readonly HostPackage[] = [
   { name: "g++", provides: "g++" },
   { name: "iptables", provides: "iptables" },
   { name: "jq", provides: "jq" },
+  { name: "libcap2-bin", provides: "setcap" },
   { name: "libsystemd-dev", provides: "/usr/include/systemd/sd-journal.h" },
   { name: "openssh-sftp-server", provides: "/usr/lib/openssh/sftp-server" },
   { name: "openssl", provides: "openssl" },

@@ -73,6 +73,7 @@ export const introducedIn = {
   "transfer-rate": 14,
   "snapshot-deletions": 14,
   "data-owners": 14,
+  "pinned-mounts": 14,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

@@ -11,7 +11,7 @@ import { rigAvailable } from "../../tools/rig/available.ts";
 
 // The scripts of cp, of Compose projects and of owners with real mounts. Each test has a mount namespace, so it leaves none behind.
 
-skipFileIf(rigAvailable() ?? missing("mkfs.xfs", "mkfs.btrfs"));
+skipFileIf(rigAvailable() ?? missing("mkfs.xfs", "mkfs.btrfs", "setfacl", "setcap"));
 const top = realpathSync(mkdtempSync(`${tmpdir()}/flotilla-`));
 test.after(() => rmSync(top, { recursive: true }));
 
@@ -93,6 +93,35 @@ for (const source of ["sub", "sub/file"])
 
 test("a link within the shared directory is followed", () => {
   assert.is(shell(`${withShared} ln -s sub/file disk/shared/link; pin link; pin link; show`), "inside");
+});
+
+test("a link may lead into another mount of its writers, but not onward from there", () => {
+  const found = shell(`${withShared} mkdir other; ln -s ../../outside disk/shared/link
+    ln -s "$TOP/other/next" disk/shared/chain; ln -s ../outside other/next
+    for source in link link/file chain; do
+      compose allowing "$TOP/other:$TOP/outside" pin_mount "$TOP/pins/0" "$TOP/disk/shared" "$TOP/disk/shared/$source" 2>/dev/null &&
+        show || echo refused
+    done`);
+  assert.is(found, "outside\noutside\nrefused");
+});
+
+test("shipped files inherit the default ACL and the setgid bit of their directory", () => {
+  const found =
+    shell(`own=$TOP/disk/directories/own; mkdir -p "$own/a b" "$own/plain" "release/a b/new" release/plain/new release/empty
+    touch "release/a b/new/file" release/plain/file
+    chmod g+s "$own" "$own/a b"; setfacl -dm u:70:rwx "$own"; setfacl -dm u:71:rwx "$own/a b"
+    compose merge "$TOP/release" "$own" "$TOP/disk/record"; cd "$own"
+    for path in file empty "a b/new" "a b/new/file" plain/file plain/new; do
+      echo "$path" $(getfacl -n "$path" | grep -oE '^user:[0-9]+|-s-')
+    done`);
+  assert.equal(found.split("\n"), [
+    "file user:70",
+    "empty -s- user:70",
+    "a b/new -s- user:71",
+    "a b/new/file user:71",
+    "plain/file",
+    "plain/new",
+  ]);
 });
 
 test.run();

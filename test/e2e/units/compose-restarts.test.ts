@@ -27,7 +27,13 @@ for (const name of ["image/bin", "data/a b"]) mkdirSync(`${project}/${name}`, { 
 await shell(
   "cd /srv/nas/shop/image/bin; cp /usr/bin/busybox .; for name in sh sleep cat ln mv; do ln -s busybox $name; done",
 );
-const volumes = ["./data:/data", "./data/a b:/inner:ro", "./data/app.conf:/app.conf", "seeded:/seeded"];
+const volumes = [
+  "./data:/data",
+  "./data/a b:/inner:ro",
+  "./data/app.conf:/app.conf",
+  "seeded:/seeded",
+  "/srv/nas/shop/image:/image:ro",
+];
 const web = { build: "image", command: "sleep 9999", stop_signal: "SIGKILL", volumes };
 for (const [name, text] of Object.entries({
   "compose.yaml": JSON.stringify({ services: { web }, volumes: { seeded: null } }),
@@ -99,6 +105,12 @@ test("it gives up an address that is taken", async () => {
   await shell(`systemd-run --scope podman run -d --network shop_default:ip=${before} ${image} sleep 9999`);
   await waitUntil(180_000, "the container starts", async () => (await control("restart")) === "active");
   assert.is.not(await address(), before);
+});
+
+test("it follows a link into another of its own mounts", async () => {
+  await inside("mv '/data/a b' /data/original; ln -s /srv/nas/shop/image '/data/a b'");
+  assert.is(await control("restart"), "active");
+  assert.match(await inside("cat /inner/Dockerfile"), "FROM scratch");
 });
 
 test("it does not start with a link out of the writable directory", async () => {

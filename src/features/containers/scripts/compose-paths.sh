@@ -13,14 +13,37 @@ expect_opened() {
   [ "$(readlink "/proc/self/fd/$1")" = "$(realpath "$top")${2#"$top"}" ] || fail "$2 is behind a symbolic link"
 }
 
-# expect_in_dataset PATH. A container of an earlier release may have had write access to its parent.
+# is_within PATH DIRECTORY
+is_within() {
+  case $1/ in "$2"/*) ;; *) return 1 ;; esac
+}
+
+# note_writable DIRECTORY records that containers can make links in it. These outlast the release that mounts it.
+note_writable() {
+  marker=$(marker_of writable "$1")
+  # A full disk must not keep the container from starting.
+  [ -e "$marker" ] || { touch "$marker" && sync -d "${marker%/*}"; } || echo "<4>Cannot record that $1 is writable" >&2
+}
+
+# expect_in_dataset PATH refuses a link to the machine's files, if a container may have made it.
 expect_in_dataset() {
   top=$(dataset_of "$1")
-  case ${1#"$top"} in /directories/*/*) ;; *) return 0 ;; esac
-  case $(realpath -m "$1") in
-    "$(realpath "$top")"/directories/*) ;;
-    *) fail "$1 is behind a symbolic link that leaves the project's directories: remove the link, or mount its target instead" ;;
-  esac
+  [ -z "${is_pinned:-}" ] || return 0
+  actual=$(realpath -m "$1")
+  [ "$actual" != "$1" ] || return 0
+  case ${actual#"$(realpath "$top")"} in /directories/* | /volumes/*) return 0 ;; esac
+  ancestor=${1%/*}
+  while is_within "$ancestor" "$top/directories"; do
+    [ ! -e "$(marker_of writable "$ancestor")" ] || is_within "$actual" "$(realpath -m "$ancestor")" ||
+      fail "$1 is behind a symbolic link that leaves the project's directories: remove the link, or mount its target instead"
+    ancestor=${ancestor%/*}
+  done
+}
+
+# before_pin FUNCTION ARGUMENT... prepares a directory whose links pin_mount will judge.
+before_pin() {
+  is_pinned=yes
+  "$@"
 }
 
 # change_to DIRECTORY fails if that absolute path contains a link.
@@ -57,6 +80,15 @@ open_stage() {
   [ ! -e /sys/fs/selinux/enforce ] || chcon --reference=. "$stage"
 }
 
+# Reads relative paths, and repeats their existing parents in $stage, so that new entries inherit the same default ACL and setgid bit.
+# A name that ends in /. is never archived as a link.
+stage_parents() {
+  awk '{ while (sub("/[^/]*$", "") && !seen[$0]++) print }' | sort | while IFS= read -r parent; do
+    [ ! -d "$parent" ] || printf '%s/.\n' "$parent"
+  done | tar -cf - --acls --no-recursion --verbatim-files-from --transform='s|/\.$||' -T - |
+    (cd "$stage" && tar -xpf - --acls --touch)
+}
+
 # move_entries FROM merges a directory into the working directory.
 move_entries() {
   for entry in "$1"/* "$1"/.[!.]* "$1"/..?*; do
@@ -78,24 +110,48 @@ commit_stage() {
   sync -f .
 }
 
+# allowing DIRECTORY:... pin_mount ARGUMENT... names other mounts of the writers. A link to these gains them nothing.
+allowing() {
+  allowed=$1
+  shift
+  "$@"
+}
+
+# Whether the link by which $path leaves $boundary points into an allowed directory that also contains $resolved. Further links
+# must stay there, because other containers may have made them.
+is_allowed() (
+  link=$path
+  until is_within "$(realpath -m "${link%/*}/")" "$boundary"; do
+    link=${link%/*}
+    [ -n "$link" ] || exit
+  done
+  cd -P "${link%/*}" || exit
+  target=$(realpath -ms -- "$(readlink "$link")${path#"$link"}")
+  set -f
+  IFS=:
+  for other in ${allowed:-}; do
+    if is_within "$target" "$other" && is_within "$resolved" "$other"; then exit 0; fi
+  done
+  exit 1
+)
+
 # pin_mount PIN WRITABLE... SOURCE mounts SOURCE at PIN, where only root can replace it, for Podman to resolve later. Containers write
-# to the WRITABLE directories, of which each contains the next. A link may not leave the one that it is in.
+# to the WRITABLE directories, of which each contains the next. A link may leave the one that it is in only for an allowed one.
 pin_mount() {
   pin=$1
+  expect_in_dataset "$2"
   resolved=$(realpath -e "$2")
   shift 2
   for path; do
     boundary=$resolved
     resolved=$(realpath -e "$path")
-    case $resolved/ in
-      "$boundary"/*) ;;
-      *) fail "$path is behind a symbolic link that leaves $boundary: remove the link, or mount its target instead" ;;
-    esac
+    is_within "$resolved" "$boundary" || is_allowed ||
+      fail "$path is behind a symbolic link that leaves $boundary: remove the link, or mount its target instead"
   done
   unpin "$pin"
   install -d -m 0700 "${pin%/*}"
   if [ -d "$resolved" ]; then mkdir "$pin"; else : >"$pin"; fi
-  change_to "${resolved%/*}"
+  change_to "$(dirname "$resolved")"
   # The result is verified, because a socket cannot be opened beforehand, and a device should not be.
   mount --bind "$resolved" "$pin"
   if [ "$(stat -c %d:%i "$pin")" != "$(stat -c %d:%i "./${resolved##*/}")" ]; then

@@ -156,7 +156,12 @@ empty_volume() {
   # Only a subpath lies within another volume.
   case ${1#"$(dataset_of "$1")"} in /volumes/*/*) expect_no_link "$1" ;; *) expect_in_dataset "$1" ;; esac
   lock_files "$1"
-  if is_unowned "$1"; then is_adopting=yes; elif [ -e "$1" ]; then return; fi
+  if is_unowned "$1"; then is_adopting=yes; fi
+  if [ -n "${is_adopting:-}" ] || [ ! -e "$1" ]; then create_volume "$@"; fi
+  case $1 in "$top"/directories*) note_writable "$1" ;; esac
+}
+
+create_volume() {
   expect_new "$1"
   is_bare=yes
   if [ $# = 3 ]; then
@@ -277,8 +282,10 @@ merge() {
   (cd "$1" && find . -mindepth 1 -type d) | while IFS= read -r path; do
     # A container may have replaced a directory with a link or a file. Its subdirectories follow it in the list.
     case $path in "${replaced:-}"/*) continue ;; esac
-    if [ -L "$path" ] || [ -f "$path" ]; then replaced=$path; elif [ ! -e "$path" ]; then mkdir -p "$stage/$path"; fi
-  done
+    if [ -L "$path" ] || [ -f "$path" ]; then replaced=$path; elif [ ! -e "$path" ]; then printf '%s\n' "$path"; fi
+  done >"$changes.directories"
+  cat "$changes.directories" "$changes.files" | stage_parents
+  (cd "$stage" && xargs -rd '\n' mkdir -p) <"$changes.directories"
   tar -C "$1" -cf - --verbatim-files-from -T "$changes.files" --mode=u+w --owner=":${owner%:*}" --group=":${owner#*:}" |
     tar -xf - --numeric-owner --touch -C "$stage"
   find "$stage" -mindepth 1 -type d -exec chown "$owner" {} +

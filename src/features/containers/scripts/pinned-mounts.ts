@@ -1,4 +1,5 @@
 import type { UnitRecord } from "../../../core/cluster/state.ts";
+import { supports } from "../../../core/format.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { dataDirectoryOf } from "../options/compose.ts";
 import { composeScript } from "./compose.ts";
@@ -6,10 +7,12 @@ import { composeScript } from "./compose.ts";
 /** Not in the unit's RuntimeDirectory=, which systemd deletes recursively. The scripts of `run` and `cp` also know this path. */
 const PINS = "/run/flotilla-mounts/%N";
 const START = /^ExecStart=[^\n]*/m;
+const PREPARATION =
+  /(?<=^ExecStartPre=\S+ \S+ )(?:empty_volume|as_reader .+ shared_directory) (?:"(.+?)"|([^ \n]+))/gm;
 /** Other spaces, such as the ideographic one, are letters to systemd and Quadlet. */
 const WORD = /"(?:\\.|[^"\\])*"|[^ \t]+/g;
 
-interface DataBind {
+interface Bind {
   /** The position of its word in ExecStart=. */
   readonly index: number;
   /** With the escapes of a command line. */
@@ -19,13 +22,32 @@ interface DataBind {
 
 const startWordsOf = (text: string): string[] => START.exec(text)?.[0].match(WORD) ?? [];
 
-function dataBindsIn(words: readonly string[]): DataBind[] {
+function bindsIn(words: readonly string[]): Bind[] {
   return words.flatMap((word, index) => {
     const [, flag, source = "", options = ""] = /^"?(--volume=)?([^:]+):[^:]+(?::([\w,]+))?/.exec(word) ?? [];
-    if (!source.startsWith(dataDirectoryOf("")) || (!flag && words[index - 1] !== "-v")) return [];
+    if (!source.startsWith("/") || (!flag && words[index - 1] !== "-v")) return [];
     // Only some versions of Quadlet escape spaces.
     return { index, source: source.replaceAll("\\x20", " "), isWritable: !options.split(",").includes("ro") };
   });
+}
+
+const isInDataset = ({ source }: Bind): boolean => source.startsWith(dataDirectoryOf(""));
+const contains = (outer: Bind, { source }: Bind): boolean => `${source}/`.startsWith(`${outer.source}/`);
+const sourcesOf = (binds: readonly Bind[]): string[] =>
+  [...new Set(binds.map(({ source }) => source))].sort();
+
+/** The writable directories above a mount, and the other paths to which all their writers have at least the mount's access. */
+function surroundingsOf(bind: Bind, containers: readonly Bind[][]): { parents: string[]; allowed: string[] } {
+  const isParent = (one: Bind): boolean =>
+    one.isWritable && isInDataset(one) && one.source !== bind.source && contains(one, bind);
+  const writers = containers.filter((binds) => binds.some(isParent));
+  const parents = writers.flat().filter(isParent);
+  const isReachable = (path: Bind): boolean =>
+    writers.every((binds) =>
+      binds.some((one) => contains(one, path) && (one.isWritable || !bind.isWritable)),
+    );
+  const others = writers.flat().filter((one) => !parents.every((parent) => contains(parent, one)));
+  return { parents: sourcesOf(parents), allowed: sourcesOf(others.filter(isReachable)) };
 }
 
 /**
@@ -33,25 +55,34 @@ function dataBindsIn(words: readonly string[]): DataBind[] {
  * Such a source is therefore mounted through `pin_mount`. The result is not stored, so it restarts nothing.
  */
 export function withPinnedMounts({ state, catalog }: View, record: UnitRecord): UnitRecord {
+  // A leader of an earlier release would remove the command that unmounts the pins.
+  if (!supports(state, "pinned-mounts")) return record;
   const script = /^ExecStartPre=(\S+ \S+\.prepare\.sh) /m.exec(record.text)?.[1];
   // A script that the user has edited may lack the functions.
   if (script === undefined || !record.files?.some(({ text }) => text === composeScript())) return record;
   const words = startWordsOf(record.text);
-  const binds = dataBindsIn(words);
+  const binds = bindsIn(words).filter(isInDataset);
   if (binds.length === 0) return record;
 
-  const writable = catalog
+  const containers = catalog
     .group(record.name)
-    .flatMap((unit) => dataBindsIn(startWordsOf(state.units.get(unit)?.text ?? "")))
-    .flatMap(({ source, isWritable }) => (isWritable ? source : []));
+    .map((unit) => bindsIn(startWordsOf(state.units.get(unit)?.text ?? "")));
+  const pinned = new Set<string>();
   // Also without pins, because the last writer may have been removed since this container started.
   const lines = [`ExecStopPost=-${script} unpin_mounts ${PINS}`];
-  for (const [number, { index, source }] of binds.entries()) {
-    const parents = [...new Set(writable)].filter((one) => source.startsWith(`${one}/`)).sort();
+  for (const [number, bind] of binds.entries()) {
+    const { parents, allowed } = surroundingsOf(bind, containers);
     if (parents.length === 0) continue;
     const pin = `${PINS}/${number}`;
-    lines.push(`ExecStartPre=${script} pin_mount ${pin} "${[...parents, source].join('" "')}"`);
-    words[index] = words[index]?.replace(/\/[^:]+/, pin) ?? "";
+    const call = allowed.length > 0 ? `allowing "${allowed.join(":")}" pin_mount` : "pin_mount";
+    lines.push(`ExecStartPre=${script} ${call} ${pin} "${[...parents, bind.source].join('" "')}"`);
+    words[bind.index] = words[bind.index]?.replace(/\/[^:]+/, pin) ?? "";
+    pinned.add(bind.source);
   }
-  return { ...record, text: record.text.replace(START, () => [...lines, words.join(" ")].join("\n")) };
+  const text = record.text
+    .replace(PREPARATION, (call, quoted, plain) =>
+      pinned.has(quoted ?? plain) ? `before_pin ${call}` : call,
+    )
+    .replace(START, () => [...lines, words.join(" ")].join("\n"));
+  return { ...record, text };
 }

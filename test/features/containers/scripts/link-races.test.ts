@@ -47,12 +47,22 @@ for (const words of [
 
 test("a directory is not mounted through a link that an earlier release's container has left", () => {
   reset();
+  call(99, "empty_volume", shared, image, "/data");
   shell('ln -s "$TOP/outside" "$SHARED/out"; ln -s sub "$SHARED/in"');
   for (const step of ["empty_volume", "shared_directory"])
     assert.equal(
       ["in", "out"].map((name) => call(99, step, `${shared}/${name}`, image, "/data").status),
       [0, 1],
     );
+});
+
+test("a link that no container could have made is followed", () => {
+  const errors = (path) =>
+    ["empty_volume", "shared_directory"].map((step) => call(99, step, path, image, "/data").stderr).join("");
+  reset();
+  shell('mkdir outside/inner; ln -s "$TOP/outside" "$SHARED/out"');
+  assert.is(errors(`${shared}/out`), "");
+  assert.is(errors(`${shared}/out/inner`), "");
 });
 
 test("a release leaves alone an unchanged directory that a container has replaced with a link", () => {

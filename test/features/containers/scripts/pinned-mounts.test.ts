@@ -6,19 +6,22 @@ import { withPinnedMounts } from "../../../../src/features/containers/scripts/pi
 const data = "/var/lib/flotilla-compose/shop/directories";
 
 /** The pins and the options of a container whose neighbour has the options `other`. `~` is the project's directory. */
-function installed(own: string, other: string, script = composeScript()) {
+function installed(own: string, other: string, script = composeScript(), format = 14) {
   const records = [own, other].map((options, index) => ({
     name: String(index),
     text: `ExecStartPre=sh shop.prepare.sh step\nExecStart=podman run ${options.replaceAll("~", data)}\n`,
     files: [{ text: script }],
   }));
   const units = new Map(records.map((record) => [record.name, record]));
-  const { text } = withPinnedMounts({ state: { units }, catalog: { group: () => ["0", "1"] } }, records[0]);
+  const { text } = withPinnedMounts(
+    { state: { units, format }, catalog: { group: () => ["0", "1"] } },
+    records[0],
+  );
   return [
     ...text
       .replaceAll(data, "~")
       .replaceAll("/run/flotilla-mounts/%N/", "PIN")
-      .match(/(?<=(pin_mount|run) ).*/g),
+      .match(/(?<=(allowing|pin_mount|run) ).*/g),
   ];
 }
 
@@ -43,6 +46,20 @@ test("other mounts, and those of an edited script, stay as they are", () => {
 test("a Unicode space, which Quadlet does not quote, stays within its argument", () => {
   const own = "-v ~/a:/a --env TITLE=a\u3000b\u00a0c image";
   assert.equal(installed(own, ""), [own]);
+});
+
+test("links may lead to what all writers of the directory can reach with the same access", () => {
+  const writer = "-v ~/a:/a -v ~/b:/b -v /mnt/media:/media:ro";
+  assert.is(
+    installed("-v ~/a/x:/x:ro -v ~/own:/own", writer)[0],
+    '"/mnt/media:~/b" pin_mount PIN0 "~/a" "~/a/x"',
+  );
+  assert.is(installed("-v ~/a/x:/x", writer)[0], '"~/b" pin_mount PIN0 "~/a" "~/a/x"');
+  assert.is(installed("-v ~/a/x:/x -v ~/a:/a", writer)[0], 'PIN0 "~/a" "~/a/x"');
+});
+
+test("nothing is pinned while a member of 0.8.0 could lead", () => {
+  assert.equal(installed("-v ~/a/b:/b", "-v ~/a:/a", composeScript(), 13), ["-v ~/a/b:/b"]);
 });
 
 test.run();
