@@ -31,6 +31,8 @@ const env = {
 const prelude = `mount -t tmpfs none "$TOP"; cd "$TOP"; mkdir -p disk release run/web; echo new >release/file
 copy() { sh -ec "$COPY" cp "$@"; }
 compose() { sh -c "$COMPOSE" sh "$@"; }
+printf %s "$OWNER" >owner.sh
+map_owner() { BACKUP_DIRECTORY=$TOP/disk/data sh -e "$TOP/owner.sh" map_owner "$@"; }
 cut_power() { cp image cut; umount disk; mv cut image; mount -o loop image disk; }
 `;
 const shell = (script: string) =>
@@ -68,11 +70,45 @@ for (const type of ["ext4", "xfs", "btrfs"]) {
       onDisk(`mkdir -p disk/data/mounted; cd disk/data; touch former halfway other; ln -s "$TOP/release/file" link
       chown -h 501:601 former link "$TOP/release/file"; chown 502:601 halfway; chown 70:0 other; cd "$TOP"; sync -f disk
       mount --bind release disk/data/mounted
-      BACKUP_DIRECTORY=$TOP/disk/data sh -ec "$OWNER" sh map_owner daemon '' '501 502' '601 602'
+      map_owner daemon '' '501 502' '601 602'
       umount disk/data/mounted; cut_power; cd disk/data; stat -c %u:%g former halfway link other "$TOP/release/file" | xargs`);
     assert.is(found, "1:1 1:1 1:1 70:0 501:601");
   });
+
+  test(`${type} has the owners changed once for each arrival of data`, () => {
+    const [create, copy] = type === "btrfs" ? ["btrfs -q subvolume create", "btrfs -q subvolume snapshot"] : ["mkdir", "cp -a"];
+    const found = onDisk(`${create} disk/saved; touch disk/saved/file; chown -R 501 disk/saved
+      start() { map_owner daemon '' 501 ''; stat -c %u disk/data/file; }
+      ${copy} disk/saved disk/data; start
+      chown 501 disk/data/file; sync -f disk; cut_power; start
+      rm -r disk/data; ${copy} disk/saved disk/data; start`);
+    assert.is(found, "1\n501\n1");
+  });
 }
+
+test("a change of owners keeps set-ID bits and capabilities", () => {
+  const found = shell(`mkdir disk/data; cd disk/data; echo text | tee set-id 'a b' >/dev/null; chown -R 501:601 .
+    chmod 6750 set-id; chmod 755 'a b'; setcap cap_net_bind_service=ep 'a b'
+    map_owner daemon '' 501 601; stat -c %u:%g:%a:%s set-id 'a b'; getcap 'a b'`);
+  assert.is(found, "1:1:6750:5\n1:1:755:5\na b cap_net_bind_service=ep");
+});
+
+const withTwoUsers = "mkdir disk/data; cd disk/data; touch own other; chown 3:3 other";
+
+test("another user keeps files whose ID the service has on a third machine", () => {
+  for (const source of ["1:1", "2:2"])
+    assert.is(
+      shell(`${withTwoUsers}; chown ${source} . own; map_owner daemon '' '1 2 3' '1 2 3'; stat -c %u:%g own other`),
+      "1:1\n3:3",
+    );
+});
+
+test("the next start completes an interrupted change of owners", () => {
+  const found = shell(`mkdir bin; echo '/bin/chown 1 .; exit 1' >bin/chown; chmod +x bin/chown; ${withTwoUsers}; chown 2 . own
+    (PATH=$TOP/bin:$PATH; map_owner daemon '' '2 3' '') 2>&1 | cut -d: -f1
+    map_owner daemon '' '2 3' ''; stat -c %u own other`);
+  assert.is(found, "restore-owner\n1\n3");
+});
 
 const withShared = `mkdir -p disk/shared/sub outside; echo inside >disk/shared/sub/file; echo outside >outside/file
 export SWAP='mv "$TOP/disk/shared/sub" "$TOP/disk/shared/former"; ln -s "$TOP/outside" "$TOP/disk/shared/sub"'

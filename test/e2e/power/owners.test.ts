@@ -63,7 +63,11 @@ test("after a failover, the service owns its files, and only those", async () =>
 
 test("a further move keeps the owners right", async () => {
   await waitUntil(120_000, "every machine is ready", () => areAllReady(cluster));
-  await expect("move", "calendar");
+  await expect("move", "calendar").catch(async (error) => {
+    for (const machine of rig.machines)
+      console.error(machine.name, await machine.exec("journalctl", "--since=-90s", "--lines=300"));
+    throw error;
+  });
   await expectOwnData();
 });
 
