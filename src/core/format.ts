@@ -73,6 +73,7 @@ export const introducedIn = {
   "transfer-rate": 14,
   "snapshot-deletions": 14,
   "data-owners": 14,
+  "kept-definitions": 14,
   "pinned-mounts": 14,
 } as const;
 

@@ -1,6 +1,6 @@
-import { type ApplyContext, done, request } from "../../core/cluster/command.ts";
+import { type ApplyContext, done, refused, request } from "../../core/cluster/command.ts";
 import type { StateHooks } from "../../core/cluster/hooks.ts";
-import type { Answer } from "../../core/cluster/state.ts";
+import type { Answer, UnitRecord } from "../../core/cluster/state.ts";
 import { introducedIn } from "../../core/format.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 
@@ -26,27 +26,45 @@ export interface Apply {
 export interface AdmittedApply extends Apply {
   /** In milliseconds since the epoch. */
   readonly startedAt: number;
+  /** The definitions of units that it destroys, and may have to restore. The client cannot read their secrets. */
+  readonly kept?: readonly Pick<UnitRecord, "name" | "text" | "hash" | "files">[];
 }
 
 /** A template stands for all its instances, because they change together. */
 export const claimedName = (unit: string): string => parseUnitName(unit).template ?? unit;
 
 function beginApply(
-  { state, at }: ApplyContext,
+  ctx: ApplyContext,
   { apply, superseded }: { apply: Apply; superseded: readonly string[] },
 ): Answer {
-  for (const id of superseded) state.applies.delete(id);
-  state.applies.set(apply.id, { ...apply, startedAt: at });
+  for (const id of superseded) endApply(ctx, { id });
+  ctx.state.applies.set(apply.id, { ...apply, startedAt: ctx.at });
   return done();
 }
 
-function endApply({ state }: ApplyContext, { id }: { id: string }): Answer {
+function keepDefinitions(
+  { state }: ApplyContext,
+  { id, names }: { id: string; names: readonly string[] },
+): Answer {
+  const apply = state.applies.get(id);
+  if (!apply) return refused("apply-superseded", "another apply has taken over the units of this one");
+  const kept = [...new Set(names)]
+    .flatMap((name) => state.units.get(name) ?? [])
+    .map(({ name, text, hash, files = [] }) => ({ name, text, hash, files }));
+  state.applies.set(id, { ...apply, kept });
+  return done();
+}
+
+function endApply({ state, changes }: ApplyContext, { id }: { id: string }): Answer {
+  // Their artifacts may be unused now.
+  for (const { name } of state.applies.get(id)?.kept ?? []) changes.units.add(name);
   state.applies.delete(id);
   return done();
 }
 
 const commands = {
   "apply-begin": request(beginApply, { format: introducedIn["apply-admission"] }),
+  "apply-keep": request(keepDefinitions, { format: introducedIn["kept-definitions"] }),
   "apply-end": request(endApply, { format: introducedIn["apply-admission"] }),
 };
 

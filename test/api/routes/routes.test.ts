@@ -33,6 +33,8 @@ read     POST   /v1/units/check
 read     POST   /v1/dry-run
 operate  POST   /v1/applies
 operate  POST   /v1/applies/:id/renew
+operate  POST   /v1/applies/:id/keep
+operate  POST   /v1/applies/:id/restore
 operate  DELETE /v1/applies/:id
 operate  GET    /v1/drift
 operate  POST   /v1/drift

@@ -69,6 +69,8 @@ const access = {
     "POST /v1/datasets/:name/upgrade",
     "POST /v1/applies",
     "POST /v1/applies/:id/renew",
+    "POST /v1/applies/:id/keep",
+    "POST /v1/applies/:id/restore",
     "DELETE /v1/applies/:id",
     "POST /v1/desired",
     "POST /v1/destroy",

@@ -76,7 +76,8 @@ for (const type of ["ext4", "xfs", "btrfs"]) {
   });
 
   test(`${type} has the owners changed once for each arrival of data`, () => {
-    const [create, copy] = type === "btrfs" ? ["btrfs -q subvolume create", "btrfs -q subvolume snapshot"] : ["mkdir", "cp -a"];
+    const [create, copy] =
+      type === "btrfs" ? ["btrfs -q subvolume create", "btrfs -q subvolume snapshot"] : ["mkdir", "cp -a"];
     const found = onDisk(`${create} disk/saved; touch disk/saved/file; chown -R 501 disk/saved
       start() { map_owner daemon '' 501 ''; stat -c %u disk/data/file; }
       ${copy} disk/saved disk/data; start
@@ -87,7 +88,8 @@ for (const type of ["ext4", "xfs", "btrfs"]) {
 }
 
 test("a change of owners keeps set-ID bits and capabilities", () => {
-  const found = shell(`mkdir disk/data; cd disk/data; echo text | tee set-id 'a b' >/dev/null; chown -R 501:601 .
+  const found =
+    shell(`mkdir disk/data; cd disk/data; echo text | tee set-id 'a b' >/dev/null; chown -R 501:601 .
     chmod 6750 set-id; chmod 755 'a b'; setcap cap_net_bind_service=ep 'a b'
     map_owner daemon '' 501 601; stat -c %u:%g:%a:%s set-id 'a b'; getcap 'a b'`);
   assert.is(found, "1:1:6750:5\n1:1:755:5\na b cap_net_bind_service=ep");
@@ -98,13 +100,16 @@ const withTwoUsers = "mkdir disk/data; cd disk/data; touch own other; chown 3:3 
 test("another user keeps files whose ID the service has on a third machine", () => {
   for (const source of ["1:1", "2:2"])
     assert.is(
-      shell(`${withTwoUsers}; chown ${source} . own; map_owner daemon '' '1 2 3' '1 2 3'; stat -c %u:%g own other`),
+      shell(
+        `${withTwoUsers}; chown ${source} . own; map_owner daemon '' '1 2 3' '1 2 3'; stat -c %u:%g own other`,
+      ),
       "1:1\n3:3",
     );
 });
 
 test("the next start completes an interrupted change of owners", () => {
-  const found = shell(`mkdir bin; echo '/bin/chown 1 .; exit 1' >bin/chown; chmod +x bin/chown; ${withTwoUsers}; chown 2 . own
+  const found =
+    shell(`mkdir bin; echo '/bin/chown 1 .; exit 1' >bin/chown; chmod +x bin/chown; ${withTwoUsers}; chown 2 . own
     (PATH=$TOP/bin:$PATH; map_owner daemon '' '2 3' '') 2>&1 | cut -d: -f1
     map_owner daemon '' '2 3' ''; stat -c %u own other`);
   assert.is(found, "restore-owner\n1\n3");

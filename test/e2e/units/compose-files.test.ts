@@ -4,6 +4,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { artifactDirectory } from "../../../src/core/lease/paths.ts";
 import { skipFileIf } from "../../needs.ts";
+import { openCluster } from "../../tools/rig/cluster.ts";
 import { openContainerRig, podmanPackages, useOwnPodmanStorage } from "../../tools/rig/podman.ts";
 import { rigAvailable } from "../../tools/rig/rig.ts";
 import { commandsOn } from "../fixtures/commands.ts";
@@ -16,7 +17,8 @@ skipFileIf(rigAvailable());
 const packages = [...podmanPackages, "busybox-static", ...poolPackages];
 const rig = await openContainerRig({ name: "test-compose-files", machines: 1, packages });
 useOwnPodmanStorage(rig);
-const cluster = await bootstrapWithPool(rig, "1G", "[lease]\nttl_ms = 30000\n");
+await bootstrapWithPool(rig, "1G", "[lease]\nttl_ms = 30000\n");
+const cluster = openCluster(rig, 240_000);
 const { call } = commandsOn(cluster);
 const shell = (script: string) => rig.machines[0]!.exec("sh", "-ec", script);
 const inside = async (service: string, script: string) =>

@@ -1,27 +1,31 @@
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { openCluster } from "../../tools/rig/cluster.ts";
 import { poolPackages } from "../fixtures/pool.ts";
 import { openScene } from "../fixtures/scene.ts";
 
 // Each service appends its name to a file when it starts. After a rename, the file must have both names.
 
 const scene = await openScene(import.meta.url, "[lease]\nttl_ms = 20000\ngrace_ms = 3000\n", poolPackages);
-const { rig, expect } = scene;
+const { rig } = scene;
+const { expect } = openCluster(rig, 300_000);
 const address = rig.machines[0].address.replace(/\d+$/, "50");
 
 const appending = (name, path) =>
   `[Service]\nEnvironment=NAME=${name}\nExecStartPre=/bin/sh -c 'echo $NAME >>${path}'\nExecStart=/bin/sleep infinity\n`;
 
-async function rename(owns, filesOf) {
+function apply(owns, files) {
   const directory = `${rig.directory}/renamed`;
-  for (const name of ["former", "latter"]) {
-    rmSync(directory, { recursive: true, force: true });
-    mkdirSync(directory);
-    writeFileSync(`${directory}/flotilla.toml`, `owns = ["${owns}"]`);
-    for (const [file, text] of Object.entries(filesOf(name))) writeFileSync(`${directory}/${file}`, text);
-    await expect("apply", directory, "--prune", "--prune-data", "--yes", "--timeout=120");
-  }
+  rmSync(directory, { recursive: true, force: true });
+  mkdirSync(directory);
+  writeFileSync(`${directory}/flotilla.toml`, `owns = ["${owns}"]`);
+  for (const [file, text] of Object.entries(files)) writeFileSync(`${directory}/${file}`, text);
+  return expect("apply", directory, "--prune", "--prune-data", "--prune-secrets", "--yes", "--timeout=120");
+}
+
+async function rename(owns, filesOf) {
+  for (const name of ["former", "latter"]) await apply(owns, filesOf(name));
   assert.not.match(await scene.onAll("systemctl list-units --state=active"), "former");
 }
 
@@ -42,13 +46,28 @@ test("a mount under a running service", async () => {
   assert.is(await read("mnt-user.service", "/srv/nas/data/names"), "former\nlatter\n");
 });
 
+const options = `StateDirectory=app\n[X-Flotilla]\nData=/var/lib/app\nDataStandby=yes\nAddress=${address}/24\nSecret=key\n`;
+const app = (name, more = "") => ({
+  [`app-${name}.service`]: appending(name, "/var/lib/app/names") + more + options,
+  key: name,
+});
+
 test("a service with data and an address", async () => {
-  const options = `StateDirectory=app\n[X-Flotilla]\nData=/var/lib/app\nDataStandby=yes\nAddress=${address}/24\n`;
-  await rename("app-*", (name) => ({
-    [`app-${name}.service`]: appending(name, "/var/lib/app/names") + options,
-  }));
+  await rename("app-*", app);
   assert.is(await read("app-latter.service", "/var/lib/app/names"), "former\nlatter\n");
   assert.match(await (await scene.home("app-latter.service")).exec("ip", "address"), `${address}/`);
+  await expect("backup", "run", "app-latter.service");
+});
+
+test("it returns with its secret and every write if its successor fails", async () => {
+  const output = await apply("app-*", app("broken", "ExecStartPre=/bin/false\n")).catch(String);
+  assert.match(output, "Restored: app-latter.service", output);
+  assert.match(
+    await read("app-latter.service", "/var/lib/app/names"),
+    /^former\nlatter\n(broken\n)+latter\n$/,
+  );
+  assert.is(await read("app-latter.service", "/run/flotilla-files/app-latter.service/key"), "latter");
+  assert.is((await scene.onAll("ip address")).split(`${address}/`).length, 2);
   await expect("backup", "run", "app-latter.service");
 });
 

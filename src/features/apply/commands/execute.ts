@@ -18,22 +18,20 @@ import { failuresOf, followRollout, rolloutFailed } from "../../rollouts/command
 import type { RolloutView } from "../../rollouts/routes/hooks.ts";
 import { describeEnd } from "./describe.ts";
 import { type Change, compareDefinitions, type Plan } from "./plan.ts";
+import { createReplacement, remove } from "./replacement.ts";
 import {
   attempt,
   causesOf,
   changesOf,
-  displacedBy,
   divideStage,
   divideSteps,
   isRaised,
   nameOf,
   needsVerification,
-  reach,
   type Stage,
   type Step,
   setStates,
 } from "./stages.ts";
-import { inheritedBy, planReturn, stillWanted } from "./succession.ts";
 
 /** Maximum number of concurrent requests. */
 const REQUESTS_MAX = 8;
@@ -90,19 +88,10 @@ export async function execute(
     const left = plan.changes.filter((change) => !begun.includes(change) || isUntouched(change));
     const others = new Map([...causes].filter(([unit, cause]) => unit !== cause));
     for (const line of describeEnd(done, left, others, replacement.remaining())) tell(line);
-    const gone = plan.removed.filter((unit) => !replacement.remaining().includes(unit));
-    if (gone.length > 0)
-      tell(`Removed: ${gone.map(nameOf).join(", ")}; to go back, apply the former files with --prune`);
-    if (!session.signal.aborted) await replacement.narrow(done);
+    await replacement.undo(done, failures);
     throw error;
   }
   await remove(session, replacement.remaining(), timeoutMs);
-}
-
-async function remove(session: Session, units: readonly UnitView[], timeoutMs: number): Promise<void> {
-  if (units.length === 0) return;
-  await session.client.destroy({ names: units.map(nameOf) });
-  await reach(session, units.map(nameOf), "gone", timeoutMs);
 }
 
 /**
@@ -211,45 +200,3 @@ async function settle(
 
 const hasFailed = (unit: UnitView): boolean =>
   unit.observed.some((on) => statusOn(unit, on).state === "failed");
-
-/** Removed units that make room for new ones. */
-interface Replacement {
-  /** Stops all of them, and destroys those whose address or data are taken over. */
-  begin(): Promise<void>;
-  /** Restarts the stopped units that none of these changes replaces. */
-  narrow(changes: readonly Change[]): Promise<void>;
-  /** The removed units that still exist. */
-  remaining(): readonly UnitView[];
-}
-
-function createReplacement(session: Session, plan: Plan, timeoutMs: number): Replacement {
-  let stopped = displacedBy(plan);
-  let remaining = plan.removed;
-  return {
-    remaining: () => remaining,
-    begin: async () => {
-      if (remaining.length === 0) return;
-      const wanted = stillWanted(plan);
-      await setStates(session, stopped, () => "inactive");
-      await reach(
-        session,
-        stopped.map(nameOf).filter((name) => !wanted.has(name)),
-        "inactive",
-        timeoutMs,
-      );
-      const holders = inheritedBy(plan);
-      stopped = stopped.filter((unit) => !holders.has(unit));
-      remaining = remaining.filter((unit) => !holders.has(unit));
-      await remove(session, [...holders.keys()], timeoutMs);
-    },
-    narrow: async (changes) => {
-      if (stopped.length === 0) return;
-      const { returning, leaving } = planReturn(plan, changes, stopped);
-      stopped = stopped.filter((unit) => !returning.includes(unit));
-      // A successor may not have been submitted.
-      const submitted = leaving.length > 0 ? (await session.client.units({ names: leaving })).units : [];
-      await setStates(session, submitted, () => "inactive");
-      await setStates(session, returning, ({ desired }) => desired);
-    },
-  };
-}

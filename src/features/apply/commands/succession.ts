@@ -1,10 +1,12 @@
 // Which of the units that a plan removes stand in the way of those that it adds, as after a rename.
 
 import type { UnitView } from "../../../api/contract/unit.ts";
+import type { UnitFailure } from "../../../cli/units/wait.ts";
+import { isRunning } from "../../../core/reconcile/plan.ts";
 import { type Catalog, closureOf, createCatalog } from "../../../core/schedule/catalog.ts";
 import { overlap } from "../../../core/unit/claim.ts";
 import { matchGlob } from "../../../core/unit/glob.ts";
-import { parseUnit, type Unit } from "../../../core/unit/unit.ts";
+import { isPart, parseUnit, type Unit } from "../../../core/unit/unit.ts";
 import { dataOf } from "../../containers/decisions/compose/changes.ts";
 import type { Change, Plan } from "./plan.ts";
 
@@ -124,4 +126,54 @@ export function planReturn(
     definitions.some((old) => (sound.includes(change) ? conflicts : excludes)(change.local.unit, old));
   const leaving = new Set(added.filter(isInTheWay).flatMap(withUsers));
   return { returning, leaving: added.map(({ name }) => name).filter((name) => leaving.has(name)) };
+}
+
+/** Whether a change has failed, or was skipped or refused. A unit that is only late may be restoring or migrating the data. */
+function hasFailed(
+  group: readonly Change[],
+  present: readonly UnitView[],
+  failures: readonly UnitFailure[],
+): boolean {
+  const own = failures.filter((failure) => group.some(({ name }) => name === failure.name));
+  if (own.some(({ isLate, unit }) => isLate && unit?.observed.some(isRunning))) return false;
+  if (own.length > 0) return own.some(({ isLate }) => !isLate);
+  const isMade = ({ name, desired, local }: Change): boolean =>
+    present.some((unit) => unit.name === name && unit.desired === desired && unit.hash === local.unit.hash);
+  return !group.every(isMade);
+}
+
+/**
+ * Which destroyed units return after a failure, and which new units are destroyed first. A successor fails with any unit of its
+ * group. No unit returns while one that stays has its address or data.
+ */
+export function planRestoration(
+  plan: Succession,
+  present: readonly UnitView[],
+  failures: readonly UnitFailure[],
+): { readonly returning: readonly UnitView[]; readonly leaving: readonly UnitView[] } {
+  const definitions = present.map(parseKnown);
+  const catalog = catalogOf(definitions);
+  const planned = catalogOf([...definitions, ...plan.changes.map(({ local }) => local.unit)]);
+  const holders = inheritedBy(plan);
+  const returning: UnitView[] = [];
+  const leaving = new Set<string>();
+  for (const successor of new Set(holders.values())) {
+    const group = plan.changes.filter(({ name }) => planned.group(successor).includes(name));
+    if (!hasFailed(group, present, failures)) continue;
+    const added = group.filter(({ known }) => !known).map(({ name }) => name);
+    const unneeded = added.filter((name) =>
+      closureOf(name, catalog.requirers).every((user) => added.includes(user) || isPart(user)),
+    );
+    const former = [...holders].flatMap(([old, heir]) =>
+      group.some(({ name }) => name === heir) ? old : [],
+    );
+    const isStillHeir = ({ name, local, known }: Change): boolean => {
+      const unit = unneeded.includes(name) ? undefined : catalog.get(name);
+      return !!unit && former.some((old) => inherits({ local: { ...local, unit }, known }, parseKnown(old)));
+    };
+    if (plan.changes.some(isStillHeir)) continue;
+    returning.push(...former);
+    for (const name of unneeded) leaving.add(name);
+  }
+  return { returning: [...new Set(returning)], leaving: present.filter(({ name }) => leaving.has(name)) };
 }

@@ -4,7 +4,10 @@ import { revisionAnswer } from "../../../api/contract/unit.ts";
 import type { RouteHooks } from "../../../api/hooks.ts";
 import { confirmed, revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
+import { proposeInTurn } from "../../../core/leader/requests/requests.ts";
+import { FlotillaError } from "../../../util/error.ts";
 
+const namedUnits = z.strictObject({ names: z.array(unitName).min(1) });
 const origin = z.strictObject({
   operator: z.string().max(512).describe("who runs the apply: `user@host`"),
   directory: z.string().max(4096),
@@ -42,6 +45,31 @@ export const admissionRoutes = [
     handle: async ({ leading, path }) => {
       await confirmed(leading);
       return { ...revisionOf(leading), migrations: leading.leader.applies.renew(path.id) };
+    },
+  }),
+  route("POST /v1/applies/:id/keep", "operate", {
+    summary: "Keep the definitions of these units, with their secrets, until the apply ends",
+    body: namedUnits,
+    answer: revisionAnswer,
+    handle: ({ leading, path: { id }, body: { names }, key }) =>
+      revisionAfter(
+        leading,
+        proposeInTurn(leading.leader, key, () => ({ kind: "apply-keep", id, names })),
+      ),
+  }),
+  route("POST /v1/applies/:id/restore", "operate", {
+    summary: "Submit kept definitions again, without starting the units",
+    body: namedUnits,
+    answer: revisionAnswer,
+    handle: async ({ leading, path, body, key }) => {
+      const kept = leading.leader.view.state.applies.get(path.id)?.kept;
+      const units = [...new Set(body.names)].map((name) => {
+        const unit = kept?.find((one) => one.name === name);
+        if (!unit) throw new FlotillaError("unit-not-found", `the apply has not kept ${name}`);
+        return unit;
+      });
+      await leading.requests.submit(units, { desired: undefined, replace: true }, key);
+      return revisionOf(leading);
     },
   }),
   route("DELETE /v1/applies/:id", "operate", {

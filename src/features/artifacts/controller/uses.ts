@@ -32,9 +32,8 @@ export function createArtifactUses({ view, clock }: LeaderContext) {
     /** Returns whether the needs may have changed. */
     update: (name: string): boolean => {
       const record = view.state.units.get(name);
-      if (!record) return byUnit.delete(name);
-      if (examined.has(record)) return view.state.rollouts.has(name);
-      examined.add(record);
+      if (record && examined.has(record)) return view.state.rollouts.has(name);
+      if (record) examined.add(record);
       const uses = usesOfUnit(view, name);
       if (uses.length === 0) return byUnit.delete(name);
       byUnit.set(name, uses);

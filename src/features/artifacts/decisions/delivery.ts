@@ -98,7 +98,14 @@ const useIn = (name: string, contents: Definition | undefined): ArtifactUse[] =>
 /** The artifacts of a unit's present definition, and of those to which it can be rolled back. */
 export function usesOfUnit({ state, catalog }: View, name: string): ArtifactUse[] {
   const record = state.units.get(name);
-  if (!record) return [];
+  // An apply may yet restore a unit that it has destroyed.
+  if (!record)
+    return [...state.applies.values()].flatMap(({ kept }) =>
+      useIn(
+        name,
+        kept?.find((one) => one.name === name),
+      ),
+    );
   const earlier =
     firstAnswer((hooks) => hooks.rollbackTargets?.(state, record))?.slice(-EARLIER_REVISIONS) ?? [];
   return [

@@ -39,6 +39,13 @@ const kinds = {
   "service with an address": (name) => ({
     [`d/${name}.service`]: `${service}[X-Flotilla]\nAddress=192.0.2.77/24\n`,
   }),
+  "service with data and a secret": (name) => ({
+    [`d/${name}.service`]: `${service}[X-Flotilla]\nData=/var/lib/app\nDataStandby=yes\nSecret=key\n`,
+    "d/key": `secret of ${name}`,
+  }),
+  "only service of a project": (name) => ({
+    "d/compose.yaml": `services: { ${name}: { image: web, volumes: ["data:/data"] } }\nvolumes: { data: {} }`,
+  }),
   "service of a project": (name) => ({
     "d/compose.yaml": `services:
   proxy: { image: proxy, depends_on: [${name}] }
@@ -77,21 +84,58 @@ for (const [kind, filesOf] of Object.entries(kinds))
 for (const [kind, failing] of [
   ["global container", "latter.service"],
   ["instance", "latter@1.service latter@2.service"],
+  ["service with an address", "latter.service"],
+  ["service with data and a secret", "latter.service"],
+  ["only service of a project", "d-latter.service"],
+  ["service of a project", "d-latter.service"],
+  ["project", "latter-web.service"],
 ])
-  test(`the former ${kind} returns if its successor fails`, async ({ write, remove, run, cluster }) => {
+  test(`the former ${kind} returns if its successor fails`, async ({
+    write,
+    remove,
+    run,
+    cluster,
+    units,
+  }) => {
+    const definitions = () =>
+      [...units.values()]
+        .filter(({ name }) => name.includes("former"))
+        .map(({ text, files }) => JSON.stringify([text, files]))
+        .sort();
     const machines = Object.values(cluster.machines);
     write(kinds[kind]("former"));
     await run(0, "apply d");
     const before = installed(cluster);
+    const stored = definitions();
     remove("d");
     write(kinds[kind]("latter"));
     for (const { results } of machines)
       for (const name of failing.split(" ")) results.set(`start ${name}`, "failed");
-    assert.match(await run(1, prune), "Not removed");
+    const output = await run(1, prune);
+    assert.match(output, /Not removed|Restored/, output);
     await cluster.pass(5_000);
-    assert.equal(installed(cluster), before);
+    assert.equal(installed(cluster), before, output);
+    assert.equal(definitions(), stored);
     for (const { results } of machines) results.clear();
     await run(0, prune);
+  });
+
+for (const obstacle of ["another unit fails", "it is still starting"])
+  test(`a successor stays if ${obstacle}`, async ({ write, remove, run, cluster, units }) => {
+    const filesOf = kinds["service with data and a secret"];
+    write(filesOf("former"));
+    await run(0, "apply d");
+    remove("d");
+    write({ ...filesOf("latter"), "d/other.service": "[Service]\nExecStart=/bin/other\n" });
+    for (const { results, link, become } of Object.values(cluster.machines)) {
+      const { start } = link;
+      if (obstacle === "another unit fails") results.set("start other.service", "failed");
+      else
+        link.start = (unit) =>
+          unit === "latter.service" ? new Promise(() => become(unit, "activating")) : start(unit);
+    }
+    assert.match(await run(obstacle === "another unit fails" ? 1 : 6, prune), "Removed: former.service");
+    assert.equal([units.has("former.service"), units.get("latter.service").desired], [false, "launched"]);
   });
 
 test("a renamed service keeps its data", async ({ write, remove, run, cluster }) => {
