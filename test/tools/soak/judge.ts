@@ -10,7 +10,7 @@ import { judgeNeighbours } from "./neighbours.ts";
 import { persisting } from "./persisting.ts";
 import { judgeBlockedCommits, judgeReports } from "./replica-reports.ts";
 import { type Ack, type Consent, judgeLoss, LAG_S } from "./rules.ts";
-import { type Application, applicationsOf, DB, failoverSource, isReplicated } from "./setup.ts";
+import { type Application, applicationsOf, DB, failoverSource, isReplicated, recoveryS } from "./setup.ts";
 import type { Site } from "./site.ts";
 import { judgeSiteReports } from "./site-reports.ts";
 import { judgeIntegrity } from "./sqlite/integrity.ts";
@@ -137,7 +137,7 @@ export async function judge(site: Site, expectation: Expectation = {}) {
   // A neighbour may wait for an absent or unfit machine, because its rival occupies another.
   const neighbours = site.defect ? [] : site.neighbours.filter(({ home }) => !absent || home !== absent);
   const [databaseOutage, webOutage, neighbourOutage] = await Promise.all([
-    persisting(mayWait && !wasPromised ? patienceS / 2 : patienceS, async () => {
+    persisting(mayWait && !wasPromised ? patienceS / 2 : recoveryS(site), async () => {
       if (!database.hasWrittenSince(began)) return `${DB} accepts no writes`;
       try {
         missing = await database.takeMissing();
@@ -146,7 +146,7 @@ export async function judge(site: Site, expectation: Expectation = {}) {
         return `${DB} does not answer at its floating address (${error})`;
       }
     }),
-    persisting(patienceS, async () => {
+    persisting(recoveryS(site), async () => {
       if (lastTickMs(rig) < began) return "tick.timer does not run its job";
       const problems = applicationsOf(site.setup).map((each) => applicationProblem(site, each, absent));
       return (await Promise.all(problems)).find(Boolean);
@@ -170,7 +170,7 @@ export async function judge(site: Site, expectation: Expectation = {}) {
   if (!databaseOutage) await judgeDiagnosis(site);
   if (site.traffic && !databaseOutage) await judgeSiteReports(site, otherOutage, absent);
   const outage = (mayWait ? undefined : databaseOutage) ?? otherOutage;
-  if (outage) throw new Stuck(`${outage} after ${patienceS} s`);
+  if (outage) throw new Stuck(`${outage} after ${recoveryS(site)} s`);
   if (databaseOutage) site.operator.note(`# ${DB} waits for ${absent?.name}`);
   if (!database.isWatching()) throw new Error("the watch for two writers has seen no server process");
   return missing;

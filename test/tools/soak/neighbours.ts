@@ -6,7 +6,7 @@ import { IMAGE, REDIS_COMMAND } from "./compose.ts";
 import { engines } from "./engines.ts";
 import { persisting } from "./persisting.ts";
 import { type Ack, judgeLoss, LAG_S } from "./rules.ts";
-import { MAX_LOSS_S } from "./setup.ts";
+import { MAX_LOSS_S, recoveryS } from "./setup.ts";
 import type { Site } from "./site.ts";
 
 export interface Neighbour {
@@ -84,6 +84,6 @@ async function visit({ hosts, operator, report }: Site, neighbour: Neighbour) {
 
 /** Waits until these neighbours accept a write, and checks their earlier ones. Returns the outage that remains. */
 export async function judgeNeighbours(site: Site, neighbours: readonly Neighbour[] = site.neighbours) {
-  const outages = neighbours.map((one) => persisting(site.patienceS, () => visit(site, one)));
+  const outages = neighbours.map((one) => persisting(recoveryS(site), () => visit(site, one)));
   return (await Promise.all(outages)).find(Boolean);
 }

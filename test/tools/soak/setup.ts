@@ -136,6 +136,10 @@ export const POOL_SETTING = 'pool = { size = "2G" }';
 /** A project fills this one in a few seconds. */
 export const SMALL_POOL_SETTING = 'pool = { size = "1G" }';
 
+/** How long clients wait for a service. Two projects may have to start at once, on machines that share the host's cores. */
+export const recoveryS = ({ setup, patienceS }: { setup: Setup; patienceS: number }): number =>
+  setup.hasNeighbours ? 2 * patienceS : patienceS;
+
 export const DB = "db.service";
 export const isReplicated = ({ data }: Setup) => data === "replicated";
 export const moveVerb = (setup: Setup) => (isReplicated(setup) ? "switchover" : "move");
