@@ -12,6 +12,8 @@ export interface AffectedUnit {
   readonly to?: string;
   /** When it became ready there; undefined: not yet. */
   readonly runsMs?: number;
+  /** When a user stopped it, if it had not become ready by then. */
+  readonly stoppedMs?: number;
   /** It is still placed on the lost machine, for example until its failover delay ends. */
   readonly isHeld?: true;
 }
@@ -39,14 +41,21 @@ interface Draft {
   lostMs?: number;
   proof?: string;
   backMs?: number;
+  /** When the machine was declared lost, even if it had no units. */
+  goneMs?: number;
+  /** Its storage format has an event for the recovery of each service. */
+  readonly recordsRecovery: boolean;
   /** Where each released unit was placed, and when. */
   readonly units: Map<string, Arrival>;
 }
 
 interface Arrival {
   readonly outage: Draft;
-  readonly to?: string;
+  to?: string;
   placedMs?: number;
+  stoppedMs?: number;
+  /** A `recovered` event is due. */
+  readonly awaitsRecovery?: boolean | undefined;
   isUnhealthy?: boolean;
   /** When it became ready. Before format 13, an event says so only if it was unhealthy at first. */
   healthyMs?: number;
@@ -68,6 +77,8 @@ export function outagesIn(
 ): readonly Outage[] {
   const drafts: Draft[] = [];
   const open = new Map<string, Draft>();
+  /** The outage from which each machine has last come back. */
+  const returned = new Map<string, Draft | undefined>();
   /** The latest failover of each unit. */
   const arrivals = new Map<string, Arrival>();
   const note = (unit: string, arrival: Arrival): void => {
@@ -75,33 +86,66 @@ export function outagesIn(
     arrivals.set(unit, arrival);
   };
   for (const event of events) {
-    const { kind, at, machine = "", unit = "", text = event.message } = event;
-    const draft = open.get(machine);
+    const { kind, at, since, machine = "", unit = "", text = event.message } = event;
+    // The units of a rebooted machine are released just after its return.
+    const isAfterReboot = kind === "released" && text.includes(" rebooted (boot ID ");
+    const draft = isAfterReboot ? returned.get(machine) : open.get(machine);
+    if (kind === "machine-up") returned.set(machine, draft);
+    if (kind === "recovered" && since !== undefined)
+      noteRecovery(
+        drafts.filter(({ sinceMs }) => sinceMs >= since),
+        event,
+      );
     const arrival = arrivals.get(unit);
-    if (arrival?.to !== undefined && followStart(arrival, event)) note(unit, { outage: arrival.outage });
+    if (arrival?.to !== undefined && followStart(arrival, event))
+      note(unit, {
+        outage: arrival.outage,
+        awaitsRecovery: arrival.awaitsRecovery && arrival.healthyMs === undefined,
+      });
     if (kind === "suspect" && !draft) {
       for (const earlier of arrivals.values()) earlier.isPast ||= earlier.to === machine;
       const why = withoutId(text.replace(/^.*? is suspect: /, ""), machine);
-      const begun: Draft = { machine, sinceMs: at, why, units: new Map() };
+      const begun: Draft = {
+        machine,
+        sinceMs: since ?? at,
+        why,
+        recordsRecovery: since !== undefined,
+        units: new Map(),
+      };
       drafts.push(begun);
       open.set(machine, begun);
     } else if (kind === "machine-up" && draft) {
       draft.backMs = at;
       open.delete(machine);
+    } else if ((kind === "lost" || kind === "removed") && draft) {
+      draft.goneMs ??= at;
     } else if (kind === "released" && draft) {
       draft.lostMs ??= at;
       draft.proof ??= text.replace(/^.*?: /, "");
-      if (failsOver(cluster.units.get(unit))) note(unit, { outage: draft });
+      if (failsOver(cluster.units.get(unit)))
+        note(unit, { outage: draft, awaitsRecovery: draft.recordsRecovery && unit.endsWith(".service") });
     } else if (kind === "placed" && arrival && arrival.to === undefined)
-      note(unit, { outage: arrival.outage, to: machine, placedMs: at });
+      note(unit, { ...arrival, to: machine, placedMs: at });
   }
   return drafts.map((draft) => finish(cluster, draft, nowMs)).reverse();
 }
 
+/** A service may pass through several machines, and their outages, before it is ready. */
+function noteRecovery(outages: readonly Draft[], { unit = "", machine = "", at }: EventView): void {
+  for (const arrival of outages.flatMap(({ units }) => units.get(unit) ?? [])) {
+    arrival.to = machine;
+    arrival.healthyMs = at;
+  }
+}
+
 /** Notes what an event says about a unit's start after its failover. Returns true if the failover goes on to another machine. */
-function followStart(arrival: Arrival, { kind, at }: EventView): boolean {
+function followStart(arrival: Arrival, { kind, at, message }: EventView): boolean {
   const { placedMs = at, isUnhealthy, healthyMs, isPast } = arrival;
   if (kind === "recovered") arrival.healthyMs ??= at;
+  // A unit that is ready still follows another of its group that cannot start.
+  if (kind === "moving" && message.includes("the failover continues")) return true;
+  const isStop = kind === "desired" && message.includes("from launched to");
+  if (isStop && healthyMs === undefined && arrival.awaitsRecovery) arrival.stoppedMs ??= at;
   if (isPast || healthyMs !== undefined) return false;
   if (kind === "moving" && (isUnhealthy || at - placedMs < ONWARD_MS_MAX)) return true;
   if (kind === "unhealthy") arrival[at - placedMs < START_MS_MAX ? "isUnhealthy" : "isPast"] = true;
@@ -135,9 +179,15 @@ function readyMsOf(view: UnitView | undefined, arrival: Arrival, nowMs: number):
   return state === "ready" || (isRechecked && !isUnhealthy) ? sinceMs : undefined;
 }
 
-function finish(cluster: WatchedCluster, { units, ...draft }: Draft, nowMs: number): Outage {
+function finish(
+  cluster: WatchedCluster,
+  { units, goneMs, recordsRecovery: _, ...draft }: Draft,
+  nowMs: number,
+): Outage {
   const moved = [...units].map(([unit, arrival]): AffectedUnit => {
-    const [{ to }, runsMs] = [arrival, readyMsOf(cluster.units.get(unit), arrival, nowMs)];
+    const { to, stoppedMs } = arrival;
+    if (to !== undefined && stoppedMs !== undefined) return { unit, to, stoppedMs };
+    const runsMs = readyMsOf(cluster.units.get(unit), arrival, nowMs);
     return { unit, ...(to === undefined ? {} : { to }), ...(runsMs === undefined ? {} : { runsMs }) };
   });
   const isHeld = (unit: UnitView): boolean =>
@@ -146,11 +196,13 @@ function finish(cluster: WatchedCluster, { units, ...draft }: Draft, nowMs: numb
   const held = isAway ? [...cluster.units.values()].filter(isHeld) : [];
   const affected = [...moved, ...held.map(({ name }): AffectedUnit => ({ unit: name, isHeld: true }))];
   const isWaiting = affected.some(
-    ({ unit, runsMs }) => runsMs === undefined && isToRun(cluster.units.get(unit)),
+    ({ unit, runsMs, stoppedMs }) => (runsMs ?? stoppedMs) === undefined && isToRun(cluster.units.get(unit)),
   );
-  const isOver = !isWaiting && (draft.lostMs !== undefined || draft.backMs !== undefined);
-  const ends = affected.flatMap(({ runsMs }) => runsMs ?? []).filter((at) => at >= draft.sinceMs);
-  const overMs = ends.length > 0 ? Math.max(...ends) : (draft.backMs ?? draft.lostMs);
+  const isOver = !isWaiting && (draft.lostMs ?? draft.backMs ?? goneMs) !== undefined;
+  const ends = affected
+    .flatMap(({ runsMs, stoppedMs }) => runsMs ?? stoppedMs ?? [])
+    .filter((at) => at >= draft.sinceMs);
+  const overMs = ends.length > 0 ? Math.max(...ends) : (draft.backMs ?? draft.lostMs ?? goneMs);
   // A timer's job moves along, but nobody waits for it to start.
   const shown = affected
     .filter(

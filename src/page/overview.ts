@@ -47,11 +47,11 @@ function outageCard(context: ViewContext, outage: Outage): VNode {
     (loss) => loss.machine.id === machine && Date.parse(loss.at) >= sinceMs,
   );
   const end = hasLoss
-    ? state("trouble", `ended after ${took}, with lost writes`)
+    ? state("resting", `ended after ${took}, with lost writes`)
     : state("well", `resolved after ${took}`);
   return h(
     "section",
-    { class: `outage ${isOver && !hasLoss ? "over" : ""}`, key: `outage ${machine} ${sinceMs}` },
+    { class: `outage ${isOver ? "over" : ""}`, key: `outage ${machine} ${sinceMs}` },
     h(
       "div",
       { class: "head" },
@@ -63,13 +63,22 @@ function outageCard(context: ViewContext, outage: Outage): VNode {
       { class: "steps" },
       step(sinceMs, nowMs, [callMachine(place), " became unreachable: ", outage.why]),
       lostMs === undefined && backMs === undefined ? waiting(context, outage) : null,
-      lostMs === undefined
-        ? null
-        : step(lostMs, nowMs, [`Safe to fail over: ${outage.proof ?? "proof not recorded"}.`]),
-      lostMs === undefined ? null : arrivals(context, outage),
-      backMs === undefined ? null : step(backMs, nowMs, [callMachine(place), " is reachable again."]),
+      laterSteps(context, outage, callMachine(place)),
     ),
   );
+}
+
+/** The machine may return before or after its units have failed over. */
+function laterSteps(context: ViewContext, outage: Outage, name: string): Children {
+  const { nowMs } = context;
+  const { lostMs, backMs, overMs = Infinity, proof = "proof not recorded" } = outage;
+  const steps: [atMs: number, line: Children][] = [];
+  if (backMs !== undefined) steps.push([backMs, step(backMs, nowMs, [name, " is reachable again."])]);
+  if (lostMs !== undefined) {
+    steps.push([lostMs, step(lostMs, nowMs, [`Safe to fail over: ${proof}.`])]);
+    steps.push([overMs, arrivals(context, outage)]);
+  }
+  return steps.sort(([a], [b]) => a - b).map(([, line]) => line);
 }
 
 const step = (atMs: number, nowMs: number, words: readonly Children[]): VNode =>
@@ -102,11 +111,19 @@ function waiting({ live, nowMs }: ViewContext, { machine, sinceMs }: Outage): Ch
   );
 }
 
+function arrivalState({ to, runsMs, stoppedMs, isHeld }: AffectedUnit, sinceMs: number): VNode {
+  if (runsMs !== undefined) return state("well", `after ${spanWords(Math.max(0, runsMs - sinceMs))}`);
+  if (stoppedMs !== undefined) return state("resting", "stopped before it was ready");
+  if (to !== undefined) return state("changing", "not ready yet");
+  return state("trouble", isHeld ? "waiting to fail over" : "no machine yet");
+}
+
 function arrivals({ live, nowMs }: ViewContext, { units, sinceMs, overMs }: Outage): Children {
   if (units.length === 0) return null;
   const running = units.filter(({ runsMs }) => runsMs !== undefined).length;
   const left = units.length - UNITS_PER_CARD;
-  const arrival = ({ unit, to, runsMs, isHeld }: AffectedUnit): VNode => {
+  const arrival = (affected: AffectedUnit): VNode => {
+    const { unit, to } = affected;
     const place = live.cluster.machines.get(to ?? "");
     return h(
       "li",
@@ -114,14 +131,10 @@ function arrivals({ live, nowMs }: ViewContext, { units, sinceMs, overMs }: Outa
       unitLink(unit),
       place ? [" → ", machineLink(place)] : null,
       " ",
-      runsMs !== undefined
-        ? state("well", `after ${spanWords(Math.max(0, runsMs - sinceMs))}`)
-        : to === undefined
-          ? state("trouble", isHeld ? "waiting to fail over" : "no machine yet")
-          : state("changing", "not ready yet"),
+      arrivalState(affected, sinceMs),
     );
   };
-  const words = `${running} of ${plural(units.length, "unit")} failed over.`;
+  const words = `${running} of ${plural(units.length, "unit")} recovered.`;
   return h(
     "li",
     {},
@@ -157,20 +170,26 @@ function noticesOf({ live }: ViewContext): readonly Notice[] {
   return cached.notices;
 }
 
+const isOngoing = ({ overMs }: Outage): boolean => overMs === undefined;
+
+/** The outages that the overview shows, ongoing ones first. A planned reboot is none, unless a unit is down for it. */
+function outagesOf({ live: { cluster, events }, nowMs }: ViewContext): readonly Outage[] {
+  return outagesIn(cluster, events, nowMs)
+    .filter((outage) => isRecent(outage, nowMs))
+    .filter(({ machine, units }) => units.length > 0 || !cluster.machines.get(machine)?.isRebooting)
+    .sort((a, b) => Number(isOngoing(b)) - Number(isOngoing(a)));
+}
+
 /** The headline of the overview. Screen readers announce it whenever it changes. */
 export function verdictOf(context: ViewContext): { readonly condition: Condition; readonly words: string } {
   const { cluster } = context.live;
-  const notices = noticesOf(context);
-  const [first] = notices;
   if (movesIn(cluster.units)[0]?.isOutage) return { condition: "trouble", words: "Outage during a move" };
-  if (!first) return { condition: "well", words: "Cluster is healthy" };
-  const isLost = [...cluster.machines.values()].some(
-    ({ status, isRebooting }) => status === "suspect" && !isRebooting,
-  );
-  if (isLost) return { condition: "trouble", words: "Outage in progress" };
+  if (outagesOf(context).some(isOngoing)) return { condition: "trouble", words: "Outage in progress" };
+  const count = noticesOf(context).length + lossesIn(cluster.units).length;
+  if (count === 0) return { condition: "well", words: "Cluster is healthy" };
   return {
     condition: "trouble",
-    words: `${plural(notices.length, "problem needs", "problems need")} attention`,
+    words: `${plural(count, "problem needs", "problems need")} attention`,
   };
 }
 
@@ -178,7 +197,7 @@ export function overview(context: ViewContext): readonly (VNode | null)[] {
   const { live, nowMs } = context;
   const { cluster, events } = live;
   const notices = noticesOf(context);
-  const outages = outagesIn(cluster, events, nowMs).filter((outage) => isRecent(outage, nowMs));
+  const outages = outagesOf(context);
   const moves = movesIn(cluster.units);
   const { condition, words } = verdictOf(context);
   return [
@@ -188,13 +207,6 @@ export function overview(context: ViewContext): readonly (VNode | null)[] {
       mark(condition),
       h("div", {}, h("h1", { tabindex: -1 }, words), h("p", {}, summary(context))),
     ),
-    ...lossesIn(cluster.units).map((loss) => lossCard(context, loss)),
-    ...moves.slice(0, OUTAGES).map((move) => moveCard(context, move)),
-    moves.length > OUTAGES
-      ? h("p", { key: "other moves" }, `${plural(moves.length - OUTAGES, "other move")} in progress`)
-      : null,
-    ...outages.slice(0, OUTAGES).map((outage) => outageCard(context, outage)),
-    otherOutages(context, outages.slice(OUTAGES)),
     ...(notices.length === 0
       ? []
       : [
@@ -208,6 +220,13 @@ export function overview(context: ViewContext): readonly (VNode | null)[] {
             ),
           ),
         ]),
+    ...lossesIn(cluster.units).map((loss) => lossCard(context, loss)),
+    ...moves.slice(0, OUTAGES).map((move) => moveCard(context, move)),
+    moves.length > OUTAGES
+      ? h("p", { key: "other moves" }, `${plural(moves.length - OUTAGES, "other move")} in progress`)
+      : null,
+    ...outages.slice(0, OUTAGES).map((outage) => outageCard(context, outage)),
+    otherOutages(context, outages.slice(OUTAGES)),
     projectsSection(context),
     fleet(context),
     section(

@@ -147,8 +147,10 @@ export function noticesIn(cluster: WatchedCluster, events: readonly EventView[] 
     volumes: [...cluster.volumes.values()],
   }).filter(needsAttention);
   const { causes, affected } = foldIntoMachines(cluster, foldIntoOwners(cluster, problems));
-  const suspectedAt = (id: string) =>
-    events.findLast(({ kind, machine }) => machine === id && kind === "suspect")?.at;
+  const suspectedAt = (id: string): number | undefined => {
+    const event = events.findLast(({ kind, machine }) => machine === id && kind === "suspect");
+    return event?.since ?? event?.at;
+  };
   const byCause = new Map<string, Notice>();
   for (const { kind, unit, machine, summary, detail, since } of causes) {
     const cause = `${summary}\n${detail}`;

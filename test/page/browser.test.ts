@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { holdStop } from "../core/leader/link.ts";
 import { missing, skipFileIf } from "../needs.ts";
 import { type Browser, openBrowser } from "./browser.ts";
-import { type ShownCluster, showCluster } from "./shown-cluster.ts";
+import { allowCopies, type ShownCluster, showCluster } from "./shown-cluster.ts";
 
 skipFileIf(missing("chromium"));
 
@@ -60,18 +60,32 @@ test("it shows an outage from its first moment to its end", async () => {
   await browser.until(shows(`${from} is reachable again`), 20_000);
 });
 
+test("an outage that outlasts its machine's return stays in the headline, and in time order", async () => {
+  await cluster.start({
+    "slow.service": `${service}[X-Flotilla]\nHealthCheck=tcp:81\nHealthStartPeriod=1h\n`,
+  });
+  const from = cluster.home("slow.service");
+  const back = cluster.cutOff(from);
+  const others = Object.values(cluster.machines);
+  for (const { sick } of others) sick.set("81", { kind: "bad", reason: "refused" });
+  const card = `document.querySelector(".outage")`;
+  await browser.until(shows("slow.service → w"), 60_000);
+  back();
+  await browser.until(
+    `${card}.innerText.includes("is reachable again") && !${shows("Needs attention")}`,
+    60_000,
+  );
+  const headline = await browser.run(h1);
+  for (const { sick } of others) sick.clear();
+  await browser.until(`${card}.innerText.includes("resolved after")`, 60_000);
+  const times = await browser.run(`[...${card}.querySelectorAll("time")].map((time) => time.dateTime)`);
+  assert.is(times.length, 4);
+  assert.equal([headline, times], ["Outage in progress", times.toSorted()]);
+  assert.is(await browser.run(h1), "Cluster is healthy");
+});
+
 test("it shows a project with its copy, and its outage during a move", async () => {
-  const backup = "flotilla-backup@shop.service";
-  for (const { link, become } of Object.values(cluster.machines)) {
-    const { start } = link;
-    link.authorizeReplication = async () => {};
-    link.start = async (unit) => {
-      if (unit !== backup) return start(unit);
-      become(unit, "activating");
-      become(unit, "inactive", { startedAtMs: cluster.clock.wall(), isGood: true });
-      return "done";
-    };
-  }
+  allowCopies(cluster);
   const part = `${service}[Unit]\nX-ComposeProject=shop\n`;
   const container = (name: string) =>
     `${part}X-ComposeService=${name}\nRequires=shop.service\n[X-Flotilla]\n`;
@@ -118,6 +132,19 @@ test("it shows lost writes with the command that reads them, also after a reload
   );
   back().link.authorizeReplication = async () => {};
   await browser.until(shows("To read them:"), 20_000);
+});
+
+test("the headline counts what is red, which comes before the past outages", async () => {
+  const home = cluster.machines[cluster.home("web@1.service")];
+  home.become("web@1.service", "failed");
+  await browser.until(shows("web@1.service failed on w"));
+  const [headline, cards] = await browser.run(
+    `[${h1}, [...document.querySelectorAll(".outage, .troubles > li")].map((card) => !card.matches(".over"))]`,
+  );
+  home.become("web@1.service", "active");
+  const red = cards.filter(Boolean);
+  assert.is(headline, `${red.length} problems need attention`);
+  assert.equal(cards.slice(0, red.length), red);
 });
 
 test("who may only read sees no way to change anything, and who may more is asked first", async () => {

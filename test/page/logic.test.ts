@@ -4,6 +4,7 @@ import * as assert from "uvu/assert";
 import { emptyCluster } from "../../src/api/client/watched-cluster.ts";
 import type { MachineView } from "../../src/api/contract/machine.ts";
 import type { UnitView } from "../../src/api/contract/unit.ts";
+import { describeProof } from "../../src/core/cluster/placement-history.ts";
 import { formatAddress, parseAddress } from "../../src/page/address.ts";
 import { outagesIn } from "../../src/page/outages.ts";
 import {
@@ -213,6 +214,44 @@ test("an outage is resolved when its services are ready, not when they are activ
   // Neither a new leader's first check nor a later illness reopens it.
   assert.is(endWith(health("starting"), [], 3_600_000), 5_100);
   assert.is(endWith(health("unhealthy"), [event(3_000_000, "unhealthy")], 3_600_000), 5_100);
+});
+
+test("an outage has the cluster's own beginning, and the machine on which the service ran in the end", () => {
+  const [unit, w3] = ["db.service", machineView(3)];
+  const [suspect, ...rest] = failover(unit);
+  const event = (at, kind, machine, more = {}) =>
+    eventView(at, kind, "", { machine: machine.id, unit, ...more });
+  const after = (...events) =>
+    outagesIn(
+      clusterOf([w1, w2, w3], [unitView(unit, w3)]),
+      [{ ...suspect, since: 100 }, ...rest, ...events],
+      99_000,
+    ).at(-1);
+  const onward = [event(86_000, "released", w1), event(87_000, "placed", w3)];
+  for (const kind of ["moving", "suspect"]) {
+    const outage = after(event(85_000, kind, w1), ...onward, event(90_000, "recovered", w3, { since: 100 }));
+    assert.equal([outage.sinceMs, outage.units], [100, [{ unit, to: w3.id, runsMs: 90_000 }]]);
+  }
+  // It was ready on w1, but had to follow another service of its project.
+  const follows = event(85_000, "moving", w1, { message: "moving: the failover continues, because" });
+  assert.is(after(event(6_000, "recovered", w1, { since: 100 }), follows, ...onward).units[0].to, w3.id);
+  const stop = event(85_000, "desired", w1, { message: "changed from launched to loaded" });
+  assert.equal([after(stop).overMs, after(stop).units], [85_000, [{ unit, to: w1.id, stoppedMs: 85_000 }]]);
+});
+
+test("the outage of a machine without units ends when it is lost", () => {
+  const [suspect] = failover("");
+  assert.is(outageOf([], [suspect, eventView(5_000, "lost", "", { machine: w2.id })]).overMs, 5_000);
+});
+
+test("a unit that only its machine's reboot releases belongs to that outage", () => {
+  const unit = "db.service";
+  const [suspect, released, placed] = failover(unit);
+  const back = eventView(4_000, "machine-up", "", { machine: w2.id });
+  const unitsAfter = (message) =>
+    outageOf([unitView(unit, w1)], [suspect, back, { ...released, message }, placed]).units;
+  assert.is(unitsAfter(describeProof({ kind: "new-boot", machine: w2.id })).length, 1);
+  assert.is(unitsAfter(describeProof({ kind: "stopped", machine: w2.id })).length, 0);
 });
 
 test("derived units are folded into their service", () => {

@@ -74,3 +74,17 @@ export async function showCluster(machines: number): Promise<ShownCluster> {
     },
   };
 }
+
+/** Lets every copy to a standby succeed at once. */
+export function allowCopies(cluster: ShownCluster): void {
+  for (const { link, become } of Object.values(cluster.machines)) {
+    const { start } = link;
+    link.authorizeReplication = async () => {};
+    link.start = async (unit) => {
+      if (!/^flotilla-backup@.*\.service$/.test(unit)) return start(unit);
+      become(unit, "activating");
+      become(unit, "inactive", { startedAtMs: cluster.clock.wall(), isGood: true });
+      return "done";
+    };
+  }
+}
