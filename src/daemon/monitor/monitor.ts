@@ -1,5 +1,5 @@
 import { constants } from "node:fs";
-import { open, readFile, rm, statfs } from "node:fs/promises";
+import { open, rm, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { diskProblems } from "../../api/contract/health.ts";
 import { type MemberDisk, type MemberReport, memberReport } from "../../api/contract/member.ts";
@@ -143,8 +143,10 @@ const probeFile = "disk-probe";
 /** When the disk was last probed, which dates a power cut of all members. Earlier releases wrote no time. */
 export async function lastProbeAt(directory: string): Promise<number | undefined> {
   // The next probe reports a file that cannot be used.
-  const text = await readFile(join(directory, probeFile), "utf8").catch(() => "");
-  return Date.parse(text.trim()) || undefined;
+  const content = await openDisk(directory)
+    .read(probeFile)
+    .catch(() => undefined);
+  return Date.parse(content?.toString().trim() ?? "") || undefined;
 }
 
 /** Returns the duration of the sync in milliseconds. */
