@@ -38,15 +38,30 @@ test("what is well is a number, what is not has a line", () => {
       unit("lost.service", "", { reasons: [{ machine: null, constraint: "Conflicts", message: "no room" }] }),
     ],
   );
-  assert.equal(formatStatus(status), [
+  assert.equal(formatStatus(status, []), [
     "members   1 of 2 up, leader m1",
     "machines  1 of 2 ready",
-    "units     3 of 5 healthy",
+    "units     3 of 5 running",
     "  member m2 is down",
     "  machine f1ee2000.../172.21.8.12 is suspect: no answer",
     "  lost.service waits: Conflicts: no room",
     "  bad.service has failed on f1ee1000.../172.21.8.11: flotillactl journal bad.service",
   ]);
+});
+
+test("services are healthy only if all have a health check", () => {
+  const linesOf = (...healths) => {
+    const units = healths.map((health, n) =>
+      unit(`web@${n}.service`, "active", { type: "service", replicaOf: "web@.service", health }),
+    );
+    return formatStatus(statusOf([member("m1", "leader", "up")], [], units), units).slice(2);
+  };
+  const passes = { status: "healthy", reason: null };
+  assert.equal(linesOf(passes, passes), [
+    "units     2 of 2 healthy",
+    "replicas  2 of 2 healthy: web@.service",
+  ]);
+  assert.equal(linesOf(passes, null), ["units     2 of 2 running", "replicas  2 of 2 running: web@.service"]);
 });
 
 test("a member's certificate is a problem from 30 days before its expiry", () => {

@@ -5,6 +5,7 @@ import {
   countReplicas,
   dataReason,
   findProblems,
+  healthWord,
   isHealthy,
   isLaunched,
   type ReplicaSet,
@@ -13,7 +14,7 @@ import type { MachinesAnswer } from "../../api/contract/machine.ts";
 import type { MemberView } from "../../api/contract/member.ts";
 import { affectsHealth, describeProblem, type Problem } from "../../api/contract/problem.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
-import { projectsAmong, servicesAmong } from "../../features/containers/options/compose.ts";
+import { projectOf, projectsAmong, servicesAmong } from "../../features/containers/options/compose.ts";
 import { findContext, readContexts, writeContexts } from "../connection/contexts.ts";
 import { exitCodes } from "../exit.ts";
 import { callMachine } from "../machines/names.ts";
@@ -54,9 +55,9 @@ export function define(cluster: Command): void {
     .action(async ({ check, json }: { readonly check?: boolean; readonly json?: boolean }, self: Command) => {
       const { client, clock } = await openSession(self);
       const cancelNotice = clock.after(SLOW_ANSWER_MS, () => tell(slowAnswerNotice));
-      const status = await askForStatus(client).finally(cancelNotice);
+      const { status, units } = await askForCluster(client).finally(cancelNotice);
       if (check && !status.isHealthy) process.exitCode = exitCodes.failed;
-      output({ json }, status, () => formatStatus(status));
+      output({ json }, status, () => formatStatus(status, units));
     });
   cluster
     .command("use")
@@ -112,14 +113,17 @@ interface Count {
   readonly all: number;
 }
 
-export async function askForStatus(client: Client): Promise<ClusterStatus> {
+export const askForStatus = async (client: Client): Promise<ClusterStatus> =>
+  (await askForCluster(client)).status;
+
+async function askForCluster(client: Client): Promise<{ status: ClusterStatus; units: readonly UnitView[] }> {
   const [{ members }, { machines }, { units }, { volumes }] = await Promise.all([
     client.call("GET /v1/members"),
     client.machines(),
     client.units(),
     client.call("GET /v1/volumes"),
   ]);
-  return statusOf(members, machines, units, volumes);
+  return { status: statusOf(members, machines, units, volumes), units };
 }
 
 export function statusOf(
@@ -173,24 +177,21 @@ const count = <Item>(items: readonly Item[], isCounted: (item: Item) => boolean)
 /** A thousand units may wait for one missing machine. */
 const LINES_MAX = 30;
 
-export function formatStatus({
-  leader,
-  members,
-  machines,
-  units,
-  replicas,
-  projects = [],
-  problems,
-}: ClusterStatus): string[] {
+export function formatStatus(
+  { leader, members, machines, units, replicas, projects = [], problems }: ClusterStatus,
+  views: readonly UnitView[],
+): string[] {
+  const launched = views.filter(isLaunched);
   const of = ({ good, all }: Count) => `${good} of ${all}`;
   return [
     `members   ${of(members)} up, ${leader === null ? "no leader" : `leader ${leader}`}`,
     `machines  ${of(machines)} ready`,
-    `units     ${of(units)} healthy`,
-    ...replicas.map(
-      ({ template, healthy, desired }) => `replicas  ${healthy} of ${desired} healthy: ${template}`,
-    ),
-    ...projects.map(formatProject),
+    `units     ${of(units)} ${healthWord(launched)}`,
+    ...replicas.map(({ template, healthy, desired }) => {
+      const word = healthWord(launched.filter(({ replicaOf }) => replicaOf === template));
+      return `replicas  ${healthy} of ${desired} ${word}: ${template}`;
+    }),
+    ...projects.map((project) => formatProject(project, launched)),
     ...problems.slice(0, LINES_MAX).map((problem) => `  ${problem}`),
     ...(problems.length > LINES_MAX
       ? [`  and ${problems.length - LINES_MAX} more; use --json to list all`]
@@ -198,8 +199,12 @@ export function formatStatus({
   ];
 }
 
-function formatProject({ name, machine, services, unhealthy }: ProjectStatus): string {
+function formatProject(
+  { name, machine, services, unhealthy }: ProjectStatus,
+  launched: readonly UnitView[],
+): string {
+  const word = healthWord(launched.filter((unit) => projectOf(unit) === name));
   const place = machine ? (machine.name ?? machine.address) : "no machine";
   const which = unhealthy.length > 0 ? `not ${unhealthy.join(", ")}` : services.join(", ");
-  return `project   ${name} on ${place}, ${services.length - unhealthy.length} of ${services.length} services healthy (${which || "none is launched"})`;
+  return `project   ${name} on ${place}, ${services.length - unhealthy.length} of ${services.length} services ${word} (${which || "none is launched"})`;
 }

@@ -106,7 +106,7 @@ test("replicas survive as 2 of 3, but not with the last healthy one", async () =
   cluster.cutOff(cluster.home("web@1.service"));
   await cluster.pass(20_000);
   const degraded = await status();
-  assert.ok(formatStatus(degraded).includes("replicas  2 of 3 healthy: web@.service"));
+  assert.ok(formatStatus(degraded, []).includes("replicas  2 of 3 running: web@.service"));
   assert.equal(
     degraded.findings.map(({ severity }) => severity),
     ["warning", "warning"],

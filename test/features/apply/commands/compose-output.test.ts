@@ -31,7 +31,7 @@ test("ready, cluster status and diff name the project and its services", async (
   cluster.machines[cluster.home("shop.service")].become("shop-web.service", "failed");
   assert.match(
     await run(0, "cluster status"),
-    /project {3}shop on \S+, 1 of 2 services healthy \(not web\)\n/,
+    /project {3}shop on \S+, 1 of 2 services running \(not web\)\n/,
   );
   assert.match(
     await run(1, "ready --no-look"),
