@@ -1,69 +1,36 @@
-// Takes the README's picture of a real cluster after a power cut. As root: `node --import tsx test/page/readme-picture.ts`.
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import { cpSync, writeFileSync } from "node:fs";
-import { createInterface } from "node:readline";
-import { poolPackages } from "../e2e/fixtures/pool.ts";
-import { openReader } from "../tools/docs/reader.ts";
-import { installPackages } from "../tools/rig/install.ts";
-import { hostPodman, openPodmanRig, packRedis, useOwnPodmanStorage } from "../tools/rig/podman.ts";
-import { checkout } from "../tools/rig/release.ts";
+// Takes the README's picture: the real UI and leader, with simulated machines. `node --import tsx test/page/readme-picture.ts`
+import { fileURLToPath } from "node:url";
 import { openBrowser } from "./browser.ts";
+import { allowCopies, showCluster } from "./shown-cluster.ts";
 
-const composeFile = (port: number) => `services:
-  db:
-    build: .
-    command: redis-server --dir /data --appendonly yes
-    volumes: ["data:/data"]
-  web:
-    build: .
-    command: busybox httpd -f -h /uploads
-    ports: ["${port}:80"]
-    volumes: ["uploads:/uploads"]
-volumes:
-  data:
-  uploads:
-`;
+const service = "[Service]\nExecStart=/bin/x\n";
 
-await installPackages(console.log, [hostPodman]);
-const packages = ["busybox-static", ...poolPackages];
-const rig = await openPodmanRig({ name: "readme-picture", machines: 3, packages });
-useOwnPodmanStorage(rig);
-const { home, follow, powerOn } = await openReader(rig);
-const flotillactl = (command: string, until?: string) =>
-  follow([{ at: command, action: "run", text: `flotillactl ${command}`, ...(until && { until }) }]);
-
-await packRedis(rig.machines[0]!, "/srv/nas/root.tar");
-await rig.machines[0]!.exec("tar", "-rf", "/srv/nas/root.tar", "/usr/bin/busybox");
-await flotillactl("init 192.0.2.11 192.0.2.12 192.0.2.13 --yes");
-await flotillactl("bootstrap cluster.toml");
-for (const [project, port] of Object.entries({ shop: 8080, wiki: 8081 })) {
-  cpSync(`${rig.storage.directory}/root.tar`, `${home}/${project}/root.tar`);
-  writeFileSync(`${home}/${project}/Dockerfile`, "FROM scratch\nADD root.tar /\n");
-  writeFileSync(`${home}/${project}/compose.yaml`, composeFile(port));
-  await flotillactl(`apply ${project}`);
+function project(name: string, port: number): Record<string, string> {
+  const part = `${service}[Unit]\nX-ComposeProject=${name}\n`;
+  const container = (role: string) => `${part}X-ComposeService=${role}\nRequires=${name}.service\n`;
+  return {
+    [`${name}.service`]: `${part}[X-Flotilla]\nData=/var/lib/${name}\nDataStandby=btrfs\n`,
+    [`${name}-db.service`]: container("db"),
+    [`${name}-web.service`]: `${container("web")}[X-Flotilla]\nPort=http:${port}\n`,
+  };
 }
-await flotillactl("ready", "would survive");
-await follow([{ at: "the power cut", action: "power-off", text: "shop.service" }]);
-await flotillactl("history shop", "lease-bound");
-await flotillactl("ps shop", "running.*\\n.*running");
-await powerOn();
-await flotillactl("ready", "would survive");
 
-const browser = await openBrowser();
-const ui = spawn(process.execPath, [`${checkout}/bin/flotillactl`, "ui", "--no-open"], {
-  env: { HOME: home },
-  stdio: ["ignore", "pipe", "inherit"],
-});
+const [browser, cluster] = await Promise.all([openBrowser(), showCluster(3)]);
 try {
-  const [address] = await once(createInterface(ui.stdout), "line", { signal: AbortSignal.timeout(60_000) });
-  await browser.look({ width: 1000, height: 905, isStill: true });
-  await browser.open(address);
-  await browser.until(`document.body?.innerText.includes("Outage of")`, 60_000);
-  await browser.picture(`${checkout}/docs/web-ui.png`);
+  const [own] = cluster.consensus.members();
+  cluster.consensus.members = () =>
+    [own.id, "w2", "w3"].map((id, n) => ({ ...own, id, address: `192.0.2.${n + 1}:7400` }));
+  allowCopies(cluster);
+  await cluster.start(project("shop", 8080));
+  await cluster.start(project("wiki", 8081));
+  await cluster.start({ "app-redis.service": service, "mail.service": service });
+  await browser.look({ width: 1000, height: 900, isStill: true });
+  await browser.open(await cluster.addressFor("read"));
+  await browser.until(`/Cluster is healthy.* ago.* ago/s.test(document.body?.innerText)`, 120_000);
+  const top = `document.querySelector(".events").closest("section").offsetTop`;
+  await browser.look({ width: 1000, height: await browser.run<number>(top), isStill: true });
+  await browser.picture(fileURLToPath(new URL("../../docs/web-ui.png", import.meta.url)));
 } finally {
-  ui.kill();
   await browser.close();
+  await cluster.end();
 }
-// The rig removes itself on exit.
-process.exit();
