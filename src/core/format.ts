@@ -72,6 +72,7 @@ export const introducedIn = {
   "shortened-delay": 14,
   "transfer-rate": 14,
   "snapshot-deletions": 14,
+  "compared-writes": 14,
   "data-owners": 14,
   "kept-definitions": 14,
   "pinned-mounts": 14,

@@ -27,7 +27,7 @@ export function identifySnapshots(context: LeaderContext): Part {
     decide: (unit) => {
       const dataset = state.newestData.get(unit);
       const lost = dataset?.lostWrites?.find(({ snapshot }) => snapshot === undefined);
-      return dataset && lost && supports(state, "snapshot-deletions")
+      return dataset && lost && supports(state, "compared-writes")
         ? { task: { lost, machine: dataset.machine } }
         : {};
     },

@@ -111,7 +111,7 @@ function noteData(ctx: ApplyContext, command: NewestDataFound): Answer {
       machine,
       missingMs,
       latest: dataset ? locationOf(dataset) : null,
-      ...(supports(ctx.state, "snapshot-deletions") && { isEstimate: true }),
+      ...(supports(ctx.state, "compared-writes") && { isEstimate: true }),
     });
   }
   if (!before) return done();
@@ -160,7 +160,7 @@ function withLostWrites(
     return lostWrites ? { lostWrites } : {};
   const { directory } = paths;
   const lost = { machine, stay, at, directory, path: directory, missingMs: Number.isFinite(ms) ? ms : null };
-  const source = copy && supports(state, "snapshot-deletions") ? { standby: copy.machine } : {};
+  const source = copy && supports(state, "compared-writes") ? { standby: copy.machine } : {};
   return { lostWrites: [...(lostWrites ?? []), { ...lost, ...source }].slice(-SUPERSEDED_MAX) };
 }
 
