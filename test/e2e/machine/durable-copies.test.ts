@@ -95,6 +95,13 @@ test("a change of owners keeps set-ID bits and capabilities", () => {
   assert.is(found, "1:1:6750:5\n1:1:755:5\na b cap_net_bind_service=ep");
 });
 
+test("set-ID bits are kept if cp refuses a descriptor, as that of uutils does", () => {
+  const found =
+    shell(`mkdir bin disk/data; ln -s /bin/false bin/cp; cd disk/data; touch set-id; chown -R 501:601 .
+    chmod 6750 set-id; PATH=$TOP/bin:$PATH; map_owner daemon '' 501 601 2>&1; stat -c %u:%g:%a set-id`);
+  assert.match(found, /^warning: .*set-id.*\n1:1:6750$/);
+});
+
 const withTwoUsers = "mkdir disk/data; cd disk/data; touch own other; chown 3:3 other";
 
 test("another user keeps files whose ID the service has on a third machine", () => {

@@ -86,9 +86,16 @@ change_privileged() (
   set -C
   exec 7>"$record.new"
   rm "$record.new"
-  cp --attributes-only --preserve=mode,xattr /proc/self/fd/6 /proc/self/fd/7
-  change_ids /proc/self/fd/6
-  cp --attributes-only --preserve=mode,xattr /proc/self/fd/7 /proc/self/fd/6
+  if cp --attributes-only --preserve=mode,xattr /proc/self/fd/6 /proc/self/fd/7; then
+    change_ids /proc/self/fd/6
+    cp --attributes-only --preserve=mode,xattr /proc/self/fd/7 /proc/self/fd/6
+  else
+    # The cp of uutils copies no attributes through a link.
+    echo "warning: $PWD${1#.} loses any capabilities if its owner changes" >&2
+    mode=$(stat -Lc %a /proc/self/fd/6)
+    change_ids /proc/self/fd/6
+    chmod "$mode" /proc/self/fd/6
+  fi
 )
 
 # Runs in a mount namespace of its own. The bind mount hides any file system that is mounted within the data.
