@@ -96,4 +96,15 @@ for (const [name, method] of Object.entries(methods))
     );
   });
 
+test("a restic snapshot is not unpacked into most of the free space", () => {
+  shell(`head -c 6M /dev/zero >disk/db/file; ${methods.restic.save()}`);
+  const small =
+    "mktemp() { mount -t tmpfs -o size=8M,X-mount.mkdir none small; command mktemp -dp $PWD/small; }";
+  const script = `${small}\n${programText("compare")}`;
+  assert.throws(
+    () => run(["unshare", "--mount", "sh", "-ec", script, "compare", "restic_manifest", "latest"]),
+    ({ stderr }) => /backup-no-room/.test(stderr),
+  );
+});
+
 test.run();

@@ -17,6 +17,8 @@ const LIMIT_S = 6 * 3_600;
 const POLL_MS = 5_000;
 /** It doubles with each attempt, because an attempt may read all data. */
 const RETRY_MS = 15_000;
+/** The pause is at least this multiple of the attempt, which may have downloaded a snapshot that is too large to compare. */
+const PAUSE_FACTOR = 20;
 
 type Outcome = CommandOf<"lost-writes-compared">["outcome"];
 
@@ -59,13 +61,17 @@ export function compareLostWrites(context: LeaderContext, grants: Grants): Part 
     perform: async (unit, lost) => {
       const { stay } = lost;
       const key = `${unit} ${stay}`;
+      const beganMs = clock.now();
       const outcome = await compare(context, grants, unit, lost).catch((error): Outcome => {
         log("info", `cannot compare the set-aside data: ${describeError(error)}`, { unit });
         // Every user can read the notice, so it omits the cause, which may name files.
         return { problem: error instanceof FlotillaError ? error.message : "see the leader's journal" };
       });
       if ("problem" in outcome) {
-        const delayMs = retries.get(key)?.delayMs ?? RETRY_MS;
+        const delayMs = Math.max(
+          retries.get(key)?.delayMs ?? RETRY_MS,
+          PAUSE_FACTOR * (clock.now() - beganMs),
+        );
         retries.set(key, { dueMs: clock.now() + delayMs, delayMs: 2 * delayMs });
         if (outcome.problem === lost.problem) return;
       } else retries.delete(key);

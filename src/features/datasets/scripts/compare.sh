@@ -59,7 +59,8 @@ restic_manifest() {
   exec 9>>"$BACKUP_LOCK"
   flock -s 9
   size=$(method size "$1")
-  expect_room backup-no-room "$work" "$size"
+  # Nobody has asked for this copy, and after a failover the service and its new replicas need the disk more.
+  expect_room backup-no-room "$work" $((2 * size))
   method fetch "$1" "$work/copy" >&2
   exec 9>&-
   if [ -n "${BACKUP_MOUNTS:-}" ]; then print_manifest "$work/copy"; else print_manifest "$work/copy$BACKUP_DIRECTORY"; fi

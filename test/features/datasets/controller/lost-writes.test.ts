@@ -78,6 +78,14 @@ test("a comparison that fails keeps the notice, and is repeated until it counts 
   assert.is(db.told("writes-compared").length, 1);
 });
 
+test("a comparison that fails after much work is not repeated soon", async () => {
+  const { db, operations } = await failedOver(
+    () => new Promise((resolve) => db.clock.after(60_000, () => resolve(""))),
+  );
+  await db.pass(300_000);
+  assert.is(operations.filter((one) => one.includes("restic-manifest")).length, 1);
+});
+
 test("a dump is not compared with the files of its database", async () => {
   const environment = `${standby.environment}\nEnvironment=BACKUP_KIND=postgresql`;
   const { notice } = await failedOver(() => "compared 0 60\n", { environment });
