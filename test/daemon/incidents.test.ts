@@ -312,6 +312,16 @@ test("the outage of the leader's machine begins before the election", async () =
   assert.is(at - downMs, lostMs);
 });
 
+test("a leader that was itself away does not underestimate the lost writes", async () => {
+  const db = await database(standby);
+  const currentAtMs = db.clock.now();
+  await db.pass(600_000);
+  const servedAt = db.clock.wall();
+  await (await succeed(db, { m2: fakeMachine("m2"), m3: fakeMachine("m3") }, { currentAtMs })).run(40);
+  assert.is(db.home(unit), undefined, "the loss exceeds the limit");
+  assert.ok(db.state.newestData.get(unit).departure.at >= servedAt);
+});
+
 test("after a power cut of all machines, a service restarts, and was down since the cut", async () => {
   const cluster = await leading("m1");
   await cluster.start(shop);

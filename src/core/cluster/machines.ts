@@ -161,7 +161,7 @@ function machineUp(ctx: ApplyContext, { machine: id, bootId, isLeaving, silentSi
     // Only a change of a known boot id proves a reboot. A machine that was enrolled again may still be in the same boot.
     if (hasRebooted) ctx.state.loose.delete(id);
     if (!isLeaving) ctx.tell({ kind: "machine-up", machine: id, hasRebooted });
-    const suspected = machine.bootId === bootId ? null : suspicionBeforeReboot(machine, silentSince);
+    const suspected = machine.bootId === bootId ? null : suspicionBeforeReboot(machine, ctx.at, silentSince);
     const status = isLeaving ? shuttingDown : ({ status: "up", statusReason: null } as const);
     return { ...machine, ...status, suspected, bootId, adoptedFrom, fencing: null };
   });
@@ -170,9 +170,12 @@ function machineUp(ctx: ApplyContext, { machine: id, bootId, isLeaving, silentSi
 /** A machine can reboot without having been suspect, for example if all members lose power with it. */
 function suspicionBeforeReboot(
   { status, bootId, suspected }: MachineRecord,
-  at: number | undefined,
+  at: number,
+  silentSince: number | undefined,
 ): MachineRecord["suspected"] {
-  return status === "up" && bootId !== null && at !== undefined ? { at, bootId } : suspected;
+  return status === "up" && bootId !== null && silentSince !== undefined
+    ? { at, silentSince, bootId }
+    : suspected;
 }
 
 /** The capacity is recorded for each boot, because a reboot may change it. */
@@ -223,14 +226,10 @@ function suspect(ctx: ApplyContext, command: { machine: string; reason: string }
   return change(ctx, id, (machine) => {
     if (!isObeying(machine)) return machine;
     const statusReason = machine.status === "draining" ? hasShutDown : reason;
-    ctx.tell({
-      kind: "suspect",
-      machine: id,
-      reason: statusReason,
-      ...(silentSince !== undefined && { silentSince }),
-    });
+    const silence = silentSince === undefined ? {} : { silentSince };
+    ctx.tell({ kind: "suspect", machine: id, reason: statusReason, ...silence });
     const { bootId } = machine;
-    const suspected = bootId === null ? null : { at: silentSince ?? ctx.at, bootId };
+    const suspected = bootId === null ? null : { at: ctx.at, bootId, ...silence };
     return { ...machine, status: "suspect", statusReason, suspected };
   });
 }

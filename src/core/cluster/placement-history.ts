@@ -219,7 +219,8 @@ function awayFromOf(
   at: number,
 ): number {
   const suspected = state.machines.get(machine)?.suspected;
-  return (suspected?.bootId === bootId ? suspected.at : undefined) ?? entry.leaving?.at ?? at;
+  if (suspected?.bootId === bootId) return suspected.silentSince ?? suspected.at;
+  return entry.leaving?.at ?? at;
 }
 
 function whyLeft(

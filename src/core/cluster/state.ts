@@ -93,8 +93,10 @@ export interface MachineRecord extends Enrolment {
 }
 
 interface Suspicion {
-  /** When the machine fell silent, in ms since the epoch. Before format 14: when it became suspect. */
+  /** When it was recorded, in ms since the epoch. No later renewal was sent, so the bound on lost writes rests on it. */
   readonly at: number;
+  /** Format 14: when the machine fell silent. This estimate may be too early, and only dates the outage. */
+  readonly silentSince?: number;
   readonly bootId: string;
   /** An operator has since confirmed that the machine is off. */
   readonly isDead?: true;

@@ -70,7 +70,8 @@ function isStoppedByUser(unit: UnitView, group: readonly UnitView[]): boolean {
 function outageStartOf(state: View["state"], { kind, unit = "", machine }: Problem): number | undefined {
   if (kind !== "machine-unavailable" && !outageKinds.includes(kind)) return undefined;
   const host = state.machines.get(machine?.id ?? "");
-  return state.downSince.get(unit) ?? (host && !isObeying(host) ? host.suspected?.at : undefined);
+  const suspected = host && !isObeying(host) ? host.suspected : null;
+  return state.downSince.get(unit) ?? suspected?.silentSince ?? suspected?.at;
 }
 
 function recoveringSince(unit: UnitView | undefined): number | undefined {
