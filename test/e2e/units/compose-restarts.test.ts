@@ -31,6 +31,7 @@ const volumes = [
   "./data:/data",
   "./data/a b:/inner:ro",
   "./data/app.conf:/app.conf",
+  "./data/media:/media:ro",
   "seeded:/seeded",
   "/srv/nas/shop/image:/image:ro",
 ];
@@ -74,7 +75,7 @@ test("the container has its shipped and seeded files, and cp warns of a log amon
 });
 
 test("run and cp reach a pinned file, and no pin outlasts them or the container", async () => {
-  assert.is((await pins()).match(/shop-web/g)?.length, 2);
+  assert.is((await pins()).match(/shop-web/g)?.length, 3);
   await cluster.expect("stop", "shop-web");
   const { stderr } = await call(["cp", `${project}/copied`, "shop-web:/app.conf"]);
   const { stdout } = await call(["run", "shop-web", "cat", "/app.conf", "/data/app.conf"]);
@@ -108,16 +109,16 @@ test("it gives up an address that is taken", async () => {
 });
 
 test("it follows a link into another of its own mounts", async () => {
-  await inside("mv '/data/a b' /data/original; ln -s /srv/nas/shop/image '/data/a b'");
+  await inside("mv /data/media /data/original; ln -s /srv/nas/shop/image /data/media");
   assert.is(await control("restart"), "active");
-  assert.match(await inside("cat /inner/Dockerfile"), "FROM scratch");
+  assert.match(await inside("cat /media/Dockerfile"), "FROM scratch");
 });
 
 test("it does not start with a link out of the writable directory", async () => {
   await shell("mkdir /var/lib/flotilla-compose/shop/directories/other");
-  await inside("mv '/data/a b' /data/former; ln -s ../other '/data/a b'");
+  await inside("mv /data/media /data/former; ln -s ../other /data/media");
   assert.is.not(await control("restart"), "active");
-  assert.match(await shell("journalctl -u shop-web"), "behind a symbolic link");
+  assert.match(await shell("journalctl -u shop-web"), "behind a symbolic link that leaves");
 });
 
 test.run();

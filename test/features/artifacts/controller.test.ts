@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createArtifacts } from "../../../src/features/artifacts/controller/hooks.ts";
+import { createArtifactUses } from "../../../src/features/artifacts/controller/uses.ts";
 import { checksumFile } from "../../../src/features/artifacts/options.ts";
 import { deliverArtifacts } from "../../../src/features/artifacts/requests.ts";
 import { leading } from "../../core/leader/leading.ts";
@@ -50,6 +51,21 @@ test("an upload waits for a leader that is reconnecting to all machines", async 
     artifacts.end();
     leader.end();
   }
+});
+
+test("a destroyed unit's artifact stays while an apply may restore the unit", async () => {
+  const { leader } = await leading("m1");
+  const hash = "a".repeat(64);
+  const text = "[Service]\nExecStart=/bin/true\n[X-Flotilla]\nArtifact=app\n";
+  const files = [{ kind: "file", name: checksumFile, text: hash }];
+  const uses = createArtifactUses(leader);
+  leader.end();
+  leader.view.state.applies.set("id", { kept: [{ name: "a.service", text, files }] });
+  uses.update("a.service");
+  assert.ok(uses.isInUse(hash));
+  leader.view.state.applies.clear();
+  uses.update("a.service");
+  assert.equal(uses.unusedAmong([hash]), [hash]);
 });
 
 test.run();
