@@ -1,29 +1,33 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { served } from "../../api/served.ts";
+import { createSlicer, surveyFailovers } from "../../../src/features/readiness/controller/survey.ts";
+import { type ServedCluster, served } from "../../api/served.ts";
 import { flotillactl } from "../rig/cluster.ts";
 import type { Bench } from "./bench.ts";
-import { timed } from "./figure.ts";
+import { type Report, timed } from "./figure.ts";
 
 const run = promisify(execFile);
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
-const PARTS = 3;
-const UNITS = 1_000;
+const UNITS_PER_REQUEST = 1_000;
 /** One letter each, because that makes their addresses. */
 const machines = Array.from({ length: 100 }, (_, i) => `m${String.fromCharCode(100 + i)}`);
+
+async function clusterOf(machineCount: number, unitCount: number): Promise<ServedCluster> {
+  const cluster = await served(machines.slice(0, machineCount));
+  const service = (i: number) =>
+    `[Service]\nExecStart=/bin/web\n[X-Flotilla]\nExclusive=${i % 4 === 0 ? "yes" : "no"}\n`;
+  const units = Array.from({ length: unitCount }, (_, i) => [`web@${i}.service`, service(i)]);
+  while (units.length > 0) await cluster.start(Object.fromEntries(units.splice(0, UNITS_PER_REQUEST)));
+  return cluster;
+}
 
 /** `flotillactl ready` for 100 machines with 3,000 units. The leader is real, the machines answer at once. */
 export const ready: Bench = {
   runs: 10,
   needsMachines: false,
   measure: async ({ runs, report }) => {
-    const cluster = await served(machines);
-    const service = (i: number) =>
-      `[Service]\nExecStart=/bin/web\n[X-Flotilla]\nExclusive=${i % 4 === 0 ? "yes" : "no"}\n`;
-    for (let part = 0; part < PARTS; part++) {
-      const units = Array.from({ length: UNITS }, (_, i) => [`web@${part * UNITS + i}.service`, service(i)]);
-      await cluster.start(Object.fromEntries(units));
-    }
+    await measureOwnChecks(runs, report);
+    const cluster = await clusterOf(100, 3_000);
     const ask = () =>
       run(process.execPath, [flotillactl, "--endpoint", `unix://${cluster.socket}`, "ready"], {
         maxBuffer: OUTPUT_BYTES_MAX,
@@ -34,3 +38,22 @@ export const ready: Bench = {
     await cluster.end();
   },
 };
+
+/** The processor time of one check that the leader makes by itself, without that of SSH. */
+async function measureOwnChecks(runs: number, report: Report): Promise<void> {
+  for (const [machineCount, unitCount] of [
+    [3, 30],
+    [30, 900],
+  ] as const) {
+    const { leader, end } = await clusterOf(machineCount, unitCount);
+    const values: number[] = [];
+    for (let n = 0; n < runs; n++) {
+      const before = process.cpuUsage();
+      if (!(await surveyFailovers(leader, createSlicer(leader)))) throw new Error("no machine responded");
+      const { user, system } = process.cpuUsage(before);
+      values.push((user + system) / 1000);
+    }
+    report(`processor time of a check: ${machineCount} machines, ${unitCount} units`, "ms", values);
+    await end();
+  }
+}
