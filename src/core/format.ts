@@ -76,6 +76,7 @@ export const introducedIn = {
   "data-owners": 14,
   "kept-definitions": 14,
   "pinned-mounts": 14,
+  "dated-silence": 14,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

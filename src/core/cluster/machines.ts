@@ -10,9 +10,6 @@ import { heldChanged, isHeld, noteUnfencedCopy, release } from "./placements.ts"
 import { foreignLease, isAwaited, settleMachine } from "./restore.ts";
 import type { Answer, Capacity, ClusterState, Enrolment, MachineRecord } from "./state.ts";
 
-/** The storage format that introduced `silentSince`. */
-export const SILENCE_FORMAT = 14;
-
 export const machineCommands = {
   enrol: request(setMachine),
   "set-metadata": request(setMetadata),
@@ -20,12 +17,12 @@ export const machineCommands = {
   "remove-machine": request(removeMachine),
   "forget-machine": decision(forgetMachine),
   "machine-up": decision(machineUp, {
-    format: (command) => ("silentSince" in command ? SILENCE_FORMAT : command.isLeaving && 8),
+    format: (command) => ("silentSince" in command ? 14 : command.isLeaving && 8),
   }),
   capacity: decision(setCapacity),
   "set-drained": request(setDrained, { format: (command) => "acceptsDataLoss" in command && 7 }),
   drain: decision(drain),
-  suspect: decision(suspect, { format: (command) => "silentSince" in command && SILENCE_FORMAT }),
+  suspect: decision(suspect, { format: (command) => "silentSince" in command && 14 }),
   reached: decision(reached),
   lose: decision(lose, { format: (command) => ("isPartial" in command ? 8 : command.globals && 4) }),
   "set-fence": request(setFence),
