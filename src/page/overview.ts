@@ -43,12 +43,14 @@ function outageCard(context: ViewContext, outage: Outage): VNode {
   const place = live.cluster.machines.get(machine) ?? { id: machine, address: "" };
   const isOver = overMs !== undefined;
   const took = spanWords((overMs ?? nowMs) - sinceMs);
-  const hasLoss = lossesIn(live.cluster.units).some(
+  const losses = lossesIn(live.cluster.units).filter(
     (loss) => loss.machine.id === machine && Date.parse(loss.at) >= sinceMs,
   );
-  const end = hasLoss
-    ? state("resting", `ended after ${took}, with lost writes`)
-    : state("well", `resolved after ${took}`);
+  const verdict = losses.some(({ changes }) => changes) ? "with lost writes" : "perhaps with lost writes";
+  const end =
+    losses.length > 0
+      ? state("resting", `ended after ${took}, ${verdict}`)
+      : state("well", `resolved after ${took}`);
   return h(
     "section",
     { class: `outage ${isOver ? "over" : ""}`, key: `outage ${machine} ${sinceMs}` },

@@ -122,7 +122,7 @@ test("it shows lost writes with the command that reads them, also after a reload
   assert.is(backups.get("shop.service")?.machine, from);
   for (const { link } of Object.values(cluster.machines)) link.markData = async () => "restored";
   const back = cluster.cutOff(from);
-  await browser.until(shows("with lost writes"), 120_000);
+  await browser.until(shows("perhaps with lost writes"), 120_000);
   await browser.open(await cluster.addressFor("read"));
   const card = await browser.until(`document.querySelector(".loss")?.innerText`);
   assert.match(card, /^shop may have lost up to \d+ s of writes/);

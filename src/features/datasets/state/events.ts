@@ -54,7 +54,7 @@ export const datasetWording: Wording<keyof DatasetEvents> = {
     `${started(event)} from its latest snapshot${event.missingMs === 0 ? ", with no data loss" : describeLoss(event)}`,
   "writes-compared": ({ unit, machine, lostAt, files, lastWriteAt }) =>
     files === 0
-      ? `${unit} lost no writes in the failover on ${describeTime(lostAt)}: its data on machine ${machine} are equal to the restored snapshot`
+      ? `${unit} lost no synced writes in the failover on ${describeTime(lostAt)}: its data on machine ${machine} are equal to the restored snapshot`
       : `${unit} ${describeChanges(files)} in the failover on ${describeTime(lostAt)}; the last write on machine ${machine} was on ${describeTime(lastWriteAt)}`,
   "data-stale": (event) => `${started(event)} with old data: its latest data is on ${nameHost(event)}`,
   "data-left": (event) =>

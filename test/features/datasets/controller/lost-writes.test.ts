@@ -58,7 +58,7 @@ test("the notice is withdrawn if the machine returns with the data of the snapsh
   const { db, operations, notice } = await failedOver(() => "compared 0 60\n");
   assert.is(await notice(), "");
   assert.equal(operations, [`${db.home(unit)} restic-manifest 0123abcd`, "m1 compare manifest"]);
-  assert.match(db.told("writes-compared").join("\n"), /^db.service lost no writes .*$/);
+  assert.match(db.told("writes-compared").join("\n"), /^db.service lost no synced writes .*$/);
   assert.is(db.state.stays.get(unit).at(-1).missingMs, 0);
   assert.equal(db.deletedOn("m1"), []);
 });
