@@ -1,5 +1,6 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
+import { shortestPauseMs } from "../../../src/features/readiness/controller/hooks.ts";
 import { createSlicer, surveyFailovers } from "../../../src/features/readiness/controller/survey.ts";
 import { type ServedCluster, served } from "../../api/served.ts";
 import { flotillactl } from "../rig/cluster.ts";
@@ -47,13 +48,18 @@ async function measureOwnChecks(runs: number, report: Report): Promise<void> {
   ] as const) {
     const { leader, end } = await clusterOf(machineCount, unitCount);
     const values: number[] = [];
+    const shares: number[] = [];
     for (let n = 0; n < runs; n++) {
+      const slicer = createSlicer(leader);
       const before = process.cpuUsage();
-      if (!(await surveyFailovers(leader, createSlicer(leader)))) throw new Error("no machine responded");
+      if (!(await surveyFailovers(leader, slicer))) throw new Error("no machine responded");
       const { user, system } = process.cpuUsage(before);
-      values.push((user + system) / 1000);
+      const spentMs = (user + system) / 1000;
+      values.push(spentMs);
+      shares.push((100 * spentMs) / shortestPauseMs(slicer.busyMs(), machineCount));
     }
     report(`processor time of a check: ${machineCount} machines, ${unitCount} units`, "ms", values);
+    report(`highest share of a core: ${machineCount} machines, ${unitCount} units`, "%", shares, 1);
     await end();
   }
 }

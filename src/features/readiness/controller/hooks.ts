@@ -18,6 +18,9 @@ const PAUSE_FACTOR = 200;
 /** An allowance for the processor time that the SSH commands for one machine take. */
 const MACHINE_COST_MS = 20;
 
+export const shortestPauseMs = (busyMs: number, machines: number): number =>
+  PAUSE_FACTOR * (busyMs + MACHINE_COST_MS * machines);
+
 /** Checks all failovers at intervals, and after changes of machines, standbys and units. */
 function followReadiness(leader: Leader): Controller {
   const { view, clock, watchers } = leader;
@@ -35,7 +38,7 @@ function followReadiness(leader: Leader): Controller {
       dueMs = clock.now() + INTERVAL_MS;
       const slicer = createSlicer(leader);
       const found = await surveyFailovers(leader, slicer);
-      earliestMs = clock.now() + PAUSE_FACTOR * (slicer.busyMs() + MACHINE_COST_MS * state.machines.size);
+      earliestMs = clock.now() + shortestPauseMs(slicer.busyMs(), state.machines.size);
       if (!found) return;
       const before = view.failoverObstacles;
       view.failoverObstacles = updateObstacles(before, found, clock.now());
