@@ -51,6 +51,7 @@ import {
   layoutWithoutPool,
   poolLayout,
   refuseRelocation,
+  shareDirectory,
   whyNotMounted,
 } from "./decisions/layout.ts";
 import {
@@ -327,11 +328,18 @@ async function warningsOfExistingFiles(
     const { name } = unit;
     const { found, missing } = await ask(unit, `contents ${directory}`);
     const [machine] = found;
-    if (machine && missing.length > 0 && !warnings.has(name))
-      warnings.set(
-        name,
-        `${directory} has files on ${callByAddress(machine)}, but the service may start on a machine without them; to import them, start it with MachineID=${machine.id} in [X-Fleet], after flotillactl destroy and data forget if it has run elsewhere`,
-      );
+    if (!machine || missing.length === 0 || warnings.has(name)) continue;
+    const [holder] =
+      [...view.state.newestData].find(
+        ([, { machine: home, paths }]) =>
+          paths && shareDirectory(paths, [directory]) && found.some(({ id }) => id === home),
+      ) ?? [];
+    warnings.set(
+      name,
+      holder
+        ? `the files in ${directory} belong to ${holder}; a new service gets them only if ${holder} is destroyed first`
+        : `${directory} has files on ${callByAddress(machine)}, but the service may start on a machine without them; to import them, start it with MachineID=${machine.id} in [X-Fleet], after flotillactl destroy and data forget if it has run elsewhere`,
+    );
   }
   return warnings;
 }

@@ -8,7 +8,7 @@ import { projectsAmong, servicesAmong } from "../../containers/options/compose.t
 import { isQuadlet } from "../../containers/options.ts";
 import type { Change, Plan } from "./plan.ts";
 import { needsVerification } from "./stages.ts";
-import { abandonedData, inheritedBy, parseKnown } from "./succession.ts";
+import { abandonedData, inheritedBy, type MissedRename, parseKnown } from "./succession.ts";
 
 type Call = (machine: NonNullable<UnitView["machine"]>) => string;
 
@@ -134,12 +134,29 @@ function summarize(plan: Plan): string {
   return `${[...told, `${unchanged} unchanged`].join(", ")}${describeSurplus(plan)}`;
 }
 
-/** Pruning is suggested only if all that it would remove is known to be the directory's own. */
-const isPruningSafe = ({ hasOwns, surplus, surplusInstances }: Plan): boolean =>
-  hasOwns || surplus.length === surplusInstances.length;
+/** Pruning is suggested only if all that it would remove is known to be the directory's own, and no data would be left behind. */
+const isPruningSafe = ({ hasOwns, surplus, surplusInstances, missedRenames }: Plan): boolean =>
+  missedRenames.length === 0 && (hasOwns || surplus.length === surplusInstances.length);
 
-const adviceOnSurplus = (plan: Plan): string =>
-  isPruningSafe(plan) ? "use --prune to remove" : "list its own units under owns in flotilla.toml";
+function adviceOnSurplus(plan: Plan): string {
+  if (isPruningSafe(plan)) return "use --prune to remove";
+  return plan.hasOwns ? "see the warning" : "list its own units under owns in flotilla.toml";
+}
+
+export function describeMissedRename(
+  { former, successor: { name, known } }: MissedRename,
+  { hasOwns, surplus }: Plan,
+): string {
+  const rename =
+    hasOwns || surplus.length === 0
+      ? "apply --prune --prune-data"
+      : `flotillactl destroy ${former} and apply`;
+  const undo = `flotillactl destroy ${name} and flotillactl data forget ${name}`;
+  const loss = `what ${name} has written is not carried over`;
+  return known
+    ? `${name} does not have the data of ${former}, and pruning does not transfer them; if this is a rename, run ${undo}, then ${rename}; ${loss}`
+    : `${name} will start without the data of ${former}; to rename the service with its data, run ${rename} instead; once ${name} exists, first run ${undo}; ${loss}`;
+}
 
 function describeSurplus(plan: Plan): string {
   const count = plan.surplus.length - plan.ofOtherProjects.length;

@@ -14,7 +14,14 @@ import { projectOf } from "../../containers/options/compose.ts";
 import type { CheckAnswer } from "../routes/hooks.ts";
 import type { SourceUnit } from "./directory.ts";
 import type { DirectorySettings, StatedUnits } from "./settings.ts";
-import { catalogOf, inheritedBy, parseKnown, replacedBy } from "./succession.ts";
+import {
+  catalogOf,
+  findMissedRenames,
+  inheritedBy,
+  type MissedRename,
+  parseKnown,
+  replacedBy,
+} from "./succession.ts";
 
 /** The desired state that a directory gives to a unit. */
 interface WantedState {
@@ -129,6 +136,7 @@ export interface Plan {
   readonly surplus: readonly string[];
   /** The surplus units that are instances of a template in the directory. They keep their definitions. */
   readonly surplusInstances: readonly string[];
+  readonly missedRenames: readonly MissedRename[];
   /** The directory states which units are its own. Otherwise a surplus unit may be from another directory. */
   readonly hasOwns: boolean;
   /** The surplus or removed units of Compose projects that the directory has only by that default. */
@@ -225,6 +233,10 @@ export function planApply(
     needed: [...needed, ...replaced],
     surplus,
     surplusInstances: surplus.filter((name) => catalog.get(parseUnitName(name).template ?? "")),
+    // Without `owns`, the other unit may be from another directory, which must not cause a warning in every run.
+    missedRenames: findMissedRenames(all, gone, isPruning).filter(
+      ({ successor }) => isPruning || settings.owns || !successor.known,
+    ),
     hasOwns: settings.owns !== undefined,
     ofOtherProjects: settings.owns ? [] : ofOtherProjects(gone, units),
     stuck: stuck.map(({ name, local }) => ({ name, reason: failed.get(local.unit.hash) ?? "" })),

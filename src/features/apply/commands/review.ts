@@ -14,7 +14,7 @@ import { checkArtifactSources } from "../../artifacts/commands/deliver.ts";
 import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
 import { summarizeWarnings } from "../../containers/decisions/compose/warnings.ts";
 import { projectsAmong } from "../../containers/options/compose.ts";
-import { describePlan, planAsJson } from "./describe.ts";
+import { describeMissedRename, describePlan, planAsJson } from "./describe.ts";
 import type { Tree } from "./directory.ts";
 import { requestCheck, requestDryRun } from "./dry-run.ts";
 import type { Plan } from "./plan.ts";
@@ -122,6 +122,7 @@ export async function review(
       at: null,
       message: `--prune removes the project ${name}; to keep it, list this directory's units under owns in flotilla.toml`,
     })),
+    ...plan.missedRenames.map((rename) => ({ at: null, message: describeMissedRename(rename, plan) })),
     ...plan.degraded.map(({ template, healthy, desired }) => ({
       at: null,
       message: `${healthy} of ${desired} replicas of ${template} are healthy, because a machine is unavailable`,

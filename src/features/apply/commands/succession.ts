@@ -6,6 +6,7 @@ import { isRunning } from "../../../core/reconcile/plan.ts";
 import { type Catalog, closureOf, createCatalog } from "../../../core/schedule/catalog.ts";
 import { overlap } from "../../../core/unit/claim.ts";
 import { matchGlob } from "../../../core/unit/glob.ts";
+import { parseUnitName } from "../../../core/unit/name.ts";
 import { isPart, parseUnit, type Unit } from "../../../core/unit/unit.ts";
 import { dataOf } from "../../containers/decisions/compose/changes.ts";
 import type { Change, Plan } from "./plan.ts";
@@ -51,6 +52,36 @@ export function inherits({ local, known }: Pick<Change, "local" | "known">, old:
 export function abandonedData({ changes }: Succession, old: UnitView): readonly string[] {
   const taken = changes.flatMap(({ local }) => local.unit.flotilla.data?.directories ?? []);
   return parseKnown(old).flotilla.data?.directories.filter((path) => !taken.includes(path)) ?? [];
+}
+
+/** A service that declares the data directory of a unit whose file is gone, but does not get its data. */
+export interface MissedRename {
+  readonly former: string;
+  readonly successor: Change;
+}
+
+/** `all` has every unit of the directory. Data pass only to a unit that is added while their holder is removed. */
+export function findMissedRenames(
+  all: readonly Change[],
+  gone: readonly UnitView[],
+  isPruning: boolean,
+): MissedRename[] {
+  const stateful = all.filter(({ local: { unit } }) => unit.flotilla.data && !unit.isTemplate);
+  if (stateful.length === 0) return [];
+  const familyOf = (name: string): string => parseUnitName(name).template ?? name;
+  const families = new Set(all.map(({ name }) => familyOf(name)));
+  return gone
+    .filter(({ name, isTemplate }) => !isTemplate && !families.has(familyOf(name)))
+    .map(parseKnown)
+    .flatMap((old) => {
+      const sharing = stateful.filter(({ local }) =>
+        local.unit.flotilla.data?.directories.some((path) => old.flotilla.data?.directories.includes(path)),
+      );
+      if (isPruning && sharing.some((change) => inherits(change, old))) return [];
+      const successor =
+        sharing.find(({ known }) => !known) ?? sharing.find((change) => !inherits(change, old));
+      return successor ? { former: old.name, successor } : [];
+    });
 }
 
 /** The generated units and the data directories of a service. */

@@ -151,6 +151,44 @@ test("a renamed service keeps its data", async ({ write, remove, run, cluster })
   assert.match(output, "is removed first, because latter.service takes over");
 });
 
+for (const isPruned of [false, true])
+  test(`a rename without --prune warns, and its remedy works ${isPruned ? "after" : "before"} pruning`, async ({
+    write,
+    remove,
+    run,
+    cluster,
+  }) => {
+    const text = `${service}[X-Flotilla]\nData=/var/lib/app\nDataStandby=yes\n`;
+    const placeOf = (unit) => [cluster.home(unit), declaredPaths(cluster.leader.view, unit)];
+    write({ "d/former.service": text, "d/flotilla.toml": 'owns = ["*"]' });
+    await run(0, "apply d");
+    const before = placeOf("former.service");
+    for (const [id, { link }] of Object.entries(cluster.machines))
+      link.lookAhead = async (_mounts, _units, questions) => ({
+        answers: new Map(
+          questions.map((one) => [one, one.startsWith("contents") && id !== before[0] ? "missing" : "found"]),
+        ),
+      });
+    remove("d/former.service");
+    write({ "d/latter.service": text });
+    let output = await run(0, "apply d");
+    assert.match(
+      output,
+      /Warning: .*latter.service will start without the data of former.service.*apply --prune --prune-data/,
+    );
+    assert.not.match(output, /MachineID=|use --prune to remove/);
+    assert.not.equal(placeOf("latter.service"), before);
+    if (isPruned) {
+      output = await run(0, prune);
+      assert.match(output, /Warning: .*latter.service does not have the data of former.service/);
+    }
+    const [, destroy, forget] = /flotillactl (destroy \S+) and flotillactl (data forget [\w.]+)/.exec(output);
+    await run(0, destroy);
+    await run(0, forget, "--yes");
+    assert.not.match(await run(0, prune), "the data of former.service");
+    assert.equal(placeOf("latter.service"), before);
+  });
+
 test("a second directory is not told to prune the first", async ({ write, run }) => {
   write({
     "shop/compose.yaml": "services: { web: { image: web } }",
