@@ -1,7 +1,7 @@
 import { callByAddress } from "../../../core/cluster/machine-names.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
-import { describeError } from "../../../util/error.ts";
+import { describeError, hasCode } from "../../../util/error.ts";
 import { replicaLocationOf } from "../decisions/replica-checks.ts";
 import { chooseSnapshot } from "../decisions/restore.ts";
 import { type BackupRoles, snapshotSpecOf } from "../decisions/spec.ts";
@@ -51,9 +51,13 @@ export async function listHistory(
     await Promise.all(others.map((one) => search(one).catch((error) => skip(callByAddress(one), error))))
   ).flat();
   const own = found.filter(({ machine }) => machine.id === view.homeOf(roles.by));
-  const listed = await list().then(snapshotsIn, (error) =>
-    own.length > 0 ? skip("the standby", error) : Promise.reject(error),
-  );
+  const listed = await list().then(snapshotsIn, async (error) => {
+    // After a move, the backup unit has no standby until the service has run. The last standby may be its own machine.
+    const last = hasCode(error, "backup-no-machine") && view.state.machines.get(standby ?? "");
+    const kept = last ? await search(last).catch((cause) => skip(callByAddress(last), cause)) : [];
+    if (kept.length > 0) return kept.map(({ snapshot }) => snapshot);
+    return own.length > 0 ? skip("the standby", error) : Promise.reject(error);
+  });
 
   const unlisted = new Map([...found, ...own].map((one) => [one.snapshot.id, one]));
   for (const { id } of listed) unlisted.delete(id);

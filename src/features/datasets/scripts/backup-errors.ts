@@ -261,7 +261,8 @@ function lastLines(output: string, says: RegExp | undefined): string {
   const lines = output
     .split("\n")
     .map((line) => line.trim())
-    .filter((line) => line !== "");
+    // A listing that fails still prints its empty array.
+    .filter((line) => line !== "" && line !== "[]");
   const explaining = lines.findLastIndex((line) => says?.test(line));
   return lines
     .filter((_, index) => index === explaining || index >= lines.length - LINES_MAX)

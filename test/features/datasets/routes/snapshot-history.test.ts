@@ -8,12 +8,12 @@ const timeOf = (id) => `2026-01-0${id[0]}T00:00:00.000Z`;
 
 test("the snapshots of every connected machine are listed, and read where they are", async () => {
   const performed = [];
-  let isStandbyUp = true;
+  let failure: Error | undefined;
   const cluster = await served(["m1", "m2", "m3"], {
     backup: async (_machine, _by, operation) => {
       performed.push(operation);
       if (operation.do !== "list") return "";
-      if (!isStandbyUp) throw new FlotillaError("backup-unreachable", "no route");
+      if (failure) throw failure;
       return JSON.stringify([{ short_id: "3333", time: timeOf("3") }]);
     },
   });
@@ -49,10 +49,17 @@ test("the snapshots of every connected machine are listed, and read where they a
   }
   await cluster.pass(30_000);
   assert.equal(granted, []);
-  isStandbyUp = false;
+  failure = new FlotillaError("backup-unreachable", "no route");
   assert.is((await ids()).length, 4);
   assert.match((await ask({ do: "list" })).output, "no route");
   assert.match(JSON.stringify(await ask({ do: "verify" })), "backup-unreachable");
+
+  // The state of a service that has moved while it was stopped.
+  failure = new FlotillaError("backup-no-machine", "the service has no standby machine");
+  keep(home);
+  keep(copy.machine, "3333");
+  assert.is((await ask({ do: "list" })).output, "");
+  assert.equal(await ids(), ["1111", "2222", "9999", "3333"]);
   await cluster.end();
 });
 
