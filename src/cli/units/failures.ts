@@ -2,6 +2,7 @@ import { dataRollbackHint, statusOn } from "../../api/contract/health.ts";
 import type { Reason, UnitView } from "../../api/contract/unit.ts";
 import { describeFailedStart } from "../../core/unit/status.ts";
 import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";
+import { describePoolProblems } from "../../features/datasets/commands/pool-problems.ts";
 import { adviceOn } from "../../features/volumes/commands/advice.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { callMachine } from "../machines/names.ts";
@@ -91,13 +92,21 @@ export async function journalTails(
   return new Map(await Promise.all(reading));
 }
 
-/** Throws an error about the units that did not reach the goal, if any, with the end of their journals. */
+/** Throws an error about the units that did not reach the goal, if any, with the end of their journals and the problems of their pools. */
 export async function throwOnFailures(
   session: Pick<Session, "client" | "clock">,
   failures: readonly UnitFailure[],
   timeoutMs: number,
 ): Promise<void> {
-  if (failures.length > 0) throw failureError(failures, timeoutMs, await journalTails(session, failures));
+  if (failures.length === 0) return;
+  const machines = failures
+    .filter(({ unit }) => unit?.isExclusive || unit?.compose)
+    .flatMap((failure) => failingMachineOf(failure) ?? []);
+  const [words, pools] = await Promise.all([
+    journalTails(session, failures),
+    describePoolProblems(session, machines),
+  ]);
+  throw failureError(failures, timeoutMs, words, [...pools.values()]);
 }
 
 /** The error for units that did not reach the goal, with causes, machines and a hint. `words` has the ends of their journals. */
@@ -105,6 +114,7 @@ export function failureError(
   failures: readonly UnitFailure[],
   timeoutMs: number,
   words: ReadonlyMap<string, readonly string[]> = new Map(),
+  poolProblems: readonly string[] = [],
 ): FlotillaError {
   // A unit that is unhealthy at the timeout has the exit status of a failure.
   const isTimeout = failures.every(({ isLate }) => isLate) && !failures.some(isStillStarting);
@@ -122,6 +132,7 @@ export function failureError(
     ...failures.flatMap((failure) =>
       [describe(failure, timeoutMs), ...(words.get(failure.name) ?? []).map((line) => `    ${line}`)].flat(),
     ),
+    ...poolProblems,
   ];
   const restorable = failures.find(({ unit }) => unit?.undone?.hasSnapshot)?.unit;
   const hint = hintFor(failures) + (restorable ? `; ${dataRollbackHint(restorable)}` : "");

@@ -4,6 +4,7 @@ import type { UnitView } from "../../../api/contract/unit.ts";
 import { atLeast, timeoutMsOf } from "../../../cli/arguments/change-options.ts";
 import { exitCodeOf, exitCodes, tellOnInterrupt } from "../../../cli/exit.ts";
 import {
+  logProgress,
   muffle,
   printLines,
   printWithDifferences,
@@ -106,6 +107,7 @@ async function applySurvey(
   );
   tellPublicPorts(released.map(({ local }) => local.unit));
   for (const note of describeMissingBackups(released)) tell(note);
+  logProgress();
   await snapshotBeforeRelease(
     session,
     released.map(({ local }) => local.unit),

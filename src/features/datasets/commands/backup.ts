@@ -23,6 +23,7 @@ import { isInSync } from "../decisions/replica-set.ts";
 import { chooseSnapshot } from "../decisions/restore.ts";
 import type { BackupAnswer, BackupRequest, RestoreIntoAnswer, RestoreIntoRequest } from "../routes/backup.ts";
 import { formatVerified } from "./backup-age.ts";
+import { warnBeforeRestore } from "./pool-problems.ts";
 import { awaitInstances, findReplicaSet, type NamedSet } from "./replica-set.ts";
 
 export const requestBackup = (client: Client, body: BodyOf<"POST /v1/backups">) =>
@@ -191,6 +192,7 @@ export async function restoreBackup(session: Session, unit: string, options: Res
     options.snapshot ?? (time === undefined ? undefined : await snapshotFor(session, found, time, limitS));
   const chosen = chooseSnapshot(found.snapshots, options.snapshot ?? "latest");
   const asOf = time === undefined ? "" : ` as of ${time}`;
+  await warnBeforeRestore(session, found);
   const question = `Restore ${found.unit} on ${callMachine(found.machine)} to ${snapshot ?? `the latest snapshot (${chosen.time})`}${asOf}`;
   await requireConsent(question, options.yes, session.signal, { message: "nothing was restored" });
   const wanted = { ...options, snapshot: snapshot ?? "latest" };
@@ -286,6 +288,7 @@ async function restartWithSnapshot(
     await bring(session, [...new Set([unit, ...launched])], "stopped", timeout * 1000);
     // Only once the unit is down. If this command were cut off earlier, the unit would go on writing, perhaps for months, and
     // lose all of that at its next start.
+    showProgress(`preparing the restore of ${unit}`);
     const asked = await requestBackup(client, {
       unit: found.by,
       do: "ask",
@@ -351,6 +354,7 @@ export async function bring(
   timeoutMs: number,
 ): Promise<void> {
   const desired = goal === "stopped" ? "loaded" : goal;
+  showProgress(`${goal === "stopped" ? "stopping" : "starting"} ${names.join(", ")}`);
   await session.client.desire({ names: [...names], desired });
   await expectGoal(session, { names, goal, timeoutMs, isPatient: true });
 }
@@ -395,6 +399,7 @@ export async function restoreInto(
   );
   const where = `on ${callMachine(target.machine)}`;
   const origin = `snapshot ${snapshot} of ${source.unit}`;
+  await warnBeforeRestore(session, target);
   const question = `Replace the data of ${target.unit} ${where} with ${origin} as of ${time ?? takenAt}`;
   await requireConsent(question, options.yes, session.signal, { message: "nothing was restored" });
 

@@ -1,15 +1,20 @@
 import { tellOnInterrupt } from "../../../cli/exit.ts";
+import { callMachine } from "../../../cli/machines/names.ts";
 import { showProgress, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { supports } from "../../../core/format.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
+import { every } from "../../../util/clock.ts";
+import { describeError } from "../../../util/error.ts";
 import { projectOf } from "../../containers/options/compose.ts";
+import { describePoolProblems } from "../../datasets/commands/pool-problems.ts";
 import type { ReleasedUnit } from "../decisions/restore-points.ts";
 
 /** The limit for each step of a snapshot. A shorter --timeout is meant for the start of units. */
 const LIMIT_S = 600;
 /** A run and a listing, on the standby and then in the repository. */
 const STEPS_MAX = 4;
+const EXPLAIN_MS = 5_000;
 
 /** A job with After= on a database is taken for its migration. Other clients of a database do not own its data. */
 export function describeRelease(units: readonly Unit[]): ReleasedUnit[] {
@@ -25,19 +30,51 @@ export function describeRelease(units: readonly Unit[]): ReleasedUnit[] {
   });
 }
 
+/** Says what slow snapshots wait for, until the returned function is called. A pool may fill up meanwhile. */
+function explainWait(session: Session, released: readonly ReleasedUnit[]): () => void {
+  const names = [...new Set(released.flatMap(({ name, uses }) => [name, ...uses]))];
+  const reported = new Set<string>();
+  let isWaiting = true;
+  const explain = async (): Promise<void> => {
+    const services = (await session.client.units({ names })).units.filter(({ backup }) => backup);
+    const machines = services.flatMap(({ machine, backup }) =>
+      [machine?.id ?? [], backup?.copiedTo?.id ?? []].flat(),
+    );
+    const problems = await describePoolProblems(session, machines);
+    if (!isWaiting || services.length === 0) return;
+    for (const [machine, problem] of problems) {
+      if (!reported.has(machine)) tell(`Warning: the snapshot may fail, because ${problem}`);
+      reported.add(machine);
+    }
+    const copies = services.map(({ name, backup }) =>
+      backup?.copiedTo ? `${name} to ${callMachine(backup.copiedTo)}` : name,
+    );
+    showProgress(`copying a snapshot of ${copies.join(", ")} before the release`);
+  };
+  const cancel = every(session.clock, EXPLAIN_MS, () => {
+    explain().catch((error) => isWaiting && showProgress(`waiting for snapshots: ${describeError(error)}`));
+  });
+  return () => {
+    isWaiting = false;
+    cancel();
+    showProgress(undefined);
+  };
+}
+
 /** Takes a snapshot of each dataset that these new definitions may change. A failure is a warning, because the release may be the remedy. */
-export async function snapshotBeforeRelease({ client }: Session, units: readonly Unit[]): Promise<void> {
+export async function snapshotBeforeRelease(session: Session, units: readonly Unit[]): Promise<void> {
+  const { client } = session;
   if (units.length === 0) return;
   const format = (await client.call("GET /v1/version")).formats?.inForce ?? 0;
   if (!supports({ format }, "restore-points")) return;
   showProgress("taking snapshots of the data that the release may change");
+  const release = describeRelease(units);
   const request = client.call("POST /v1/restore-points", {
-    body: { units: describeRelease(units), limitS: LIMIT_S },
+    body: { units: release, limitS: LIMIT_S },
     heldMs: STEPS_MAX * LIMIT_S * 1_000,
   });
-  const { datasets } = await tellOnInterrupt("no unit was changed", request).finally(() =>
-    showProgress(undefined),
-  );
+  const stopExplaining = explainWait(session, release);
+  const { datasets } = await tellOnInterrupt("no unit was changed", request).finally(stopExplaining);
   for (const { unit, snapshot, problem, warning } of datasets) {
     const name = unit.replace(/\.service$/, "");
     if (problem !== null) tell(`Warning: the release begins without a new snapshot of ${name}: ${problem}`);

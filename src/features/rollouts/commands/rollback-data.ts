@@ -1,6 +1,13 @@
 import { timeoutMsOf, type WaitOptions } from "../../../cli/arguments/change-options.ts";
 import { ExplainedInterruption, usageError } from "../../../cli/exit.ts";
-import { logProgress, print, printJson, requireConsent, tell } from "../../../cli/output/terminal.ts";
+import {
+  logProgress,
+  print,
+  printJson,
+  requireConsent,
+  showProgress,
+  tell,
+} from "../../../cli/output/terminal.ts";
 import { type Session, uninterruptible } from "../../../cli/session.ts";
 import { selectUnit } from "../../../cli/units/selection.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
@@ -11,6 +18,7 @@ import {
   saveRestoredData,
   tellPreviousData,
 } from "../../datasets/commands/backup.ts";
+import { warnBeforeRestore } from "../../datasets/commands/pool-problems.ts";
 import { chooseSnapshot } from "../../datasets/decisions/restore.ts";
 import type { DataRollbackView } from "../routes/restore-points.ts";
 
@@ -34,13 +42,18 @@ export async function rollBackWithData(
   if (!options.block) throw usageError("--data cannot be combined with --no-block");
   const { client } = session;
   const { name: unit } = await selectUnit(client, given);
+  logProgress();
+  showProgress(`checking the snapshot for the rollback of ${unit}`);
   const plan = await client.call("POST /v1/restore-points/rollback", { body: { unit, to } });
-  for (const { by, id } of plan.snapshots)
-    chooseSnapshot((await requestBackup(client, { unit: by, do: "list", snapshot: id })).snapshots, id);
+  for (const { by, id } of plan.snapshots) {
+    const found = await requestBackup(client, { unit: by, do: "list", snapshot: id });
+    chooseSnapshot(found.snapshots, id);
+    await warnBeforeRestore(session, found);
+  }
+  showProgress(undefined);
   for (const line of describePlan(plan)) (options.dryRun ? print : tell)(line);
   if (!options.dryRun) {
     await requireConsent(`Roll back ${given} with its data`, options.yes, session.signal);
-    logProgress();
     await restore(
       session,
       unit,
@@ -74,6 +87,7 @@ async function restore(
   let isRequested = false;
   try {
     await bring(session, plan.stop, "stopped", timeoutMs);
+    showProgress(`preparing the restore of ${unit}`);
     await client.call("POST /v1/restore-points/rollback", { body: { unit, release: plan.release } });
     for (const { by, id } of plan.snapshots)
       await requestBackup(client, { unit: by, do: "ask", snapshot: id });
