@@ -22,7 +22,7 @@ async function scene(...machines: readonly string[]) {
   const cluster = await served(machines);
   const directory = mkdtempSync(join(tmpdir(), "flotilla-apply-"));
   const client = createClient({ endpoint: { kind: "unix", path: cluster.socket }, clock: systemClock });
-  const session = { client, clock: systemClock, signal: new AbortController().signal };
+  const session = { client, connection: {}, clock: systemClock, signal: new AbortController().signal };
   /** What runs /bin/broken fails at once. */
   const breakDown = () => {
     for (const { files, active, become } of Object.values(cluster.machines))
