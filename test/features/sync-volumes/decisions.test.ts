@@ -11,7 +11,7 @@ import { derivedUnitsFor } from "../../../src/features/datasets/scripts/derived-
 import { establish } from "../../../src/features/sync-volumes/decisions/establish.ts";
 import { canGrowAhead } from "../../../src/features/sync-volumes/decisions/size.ts";
 import { describeVolume } from "../../../src/features/sync-volumes/decisions/status.ts";
-import { survivorRiskMs } from "../../../src/features/sync-volumes/decisions/survivor.ts";
+import { mayUseSurvivor, survivorRiskMs } from "../../../src/features/sync-volumes/decisions/survivor.ts";
 import { forcePromotion } from "../../../src/features/sync-volumes/decisions/transitions.ts";
 import { decideVolume } from "../../../src/features/sync-volumes/decisions/volume.ts";
 import { parseReport } from "../../../src/features/sync-volumes/scripts.ts";
@@ -244,6 +244,16 @@ test("a survivor's risk covers the longest lease that either machine may have ha
     assert.is(riskWith(id, { granted: { termMs: 60_000 } }), 70_000 + lease.graceMs);
     assert.is(riskWith(id, { hold: { until: 3_600_000 } }), undefined);
   }
+});
+
+test("an unverified survivor starts by itself only if an explicit MaxDataLoss= covers its risk", () => {
+  const startsWith = (option) => {
+    const { state } = situation(mirrored, `sync\n${option}`).cluster;
+    state.machines.set("b", { ...state.machines.get("b"), status: "lost" });
+    const seen = { ...observed({ report: "disk unverified" }), stalledMs: 3_600_000 };
+    return mayUseSurvivor(createView(state, parseUnit), mirrored, seen);
+  };
+  assert.equal(["", "MaxDataLoss=5s", "MaxDataLoss=5min"].map(startsWith), [false, false, true]);
 });
 
 test("the secondary reports the disk error of a primary that is cut off from the leader", () => {

@@ -51,6 +51,14 @@ export const syncVolumeMutants: Readonly<Record<string, Mutant>> = {
       "",
     ]),
   ),
+  "consent-assumed": ofScene(
+    "sync-power-cuts",
+    edit("only an explicit MaxDataLoss= covers an unverified copy", /is used without consent/, [
+      "features/sync-volumes/decisions/survivor.ts",
+      "maxDataLossMs ?? 0",
+      "maxDataLossMs ?? 300_000",
+    ]),
+  ),
   "late-decision": rule(
     "only the first decision of an epoch takes effect",
     /a stale copy is recorded/,

@@ -45,6 +45,8 @@ export function createMirrors(world: Around) {
     failing: new Set<string>(),
     /** The machines whose kernels lack DRBD. */
     withoutModule: new Set<string>(),
+    /** Whether the operator has accepted a loss of writes, by a command or with MaxDataLoss=. */
+    hasConsent: false,
     acknowledged: 0,
     generations: 0,
     /** How often a running machine has discarded writes that were not synced. */
@@ -147,6 +149,8 @@ function converge(mirrors: Mirrors, device: Device): void {
       order.mode === "create"
         ? device.disk !== "failed"
         : order.mode === "force" && device.disk === "unverified";
+    if (isForced && order.mode === "force" && !mirrors.hasConsent)
+      mirrors.world.judge.object(`the unverified copy on ${image.machine} is used without consent`);
     if (isForced) complete(device);
     if (device.disk === "current" && (device.peer?.mount !== "no" || device.peer.disk === "failed"))
       disconnect(device);

@@ -119,8 +119,10 @@ const repairs = scripted([ledger], async (tools) => {
   if (!leader().view.state.events.some(({ kind }) => kind === "data-waiting"))
     judge.object("the wait is not reported");
   mirrors.acknowledged = kept;
+  mirrors.hasConsent = true;
   await acceptDataLoss(members[0]!.running!.leadership!.leading()!.requests, MIRRORED, "consent");
   await writing();
+  mirrors.hasConsent = false;
   primary.powerOn();
   await mirrored();
   if (!mirrors.images.has(image) || image.writes <= kept)
