@@ -175,6 +175,16 @@ test("a snapshot that was asked for takes the place of the data, which are kept"
   assert.ok(existsSync(join(directory, "request.done")));
 });
 
+test("a snapshot of another directory does not replace the data", async ({ directory }) => {
+  mkdirSync(join(directory, "data"));
+  writeFileSync(join(directory, "data", "f"), "mine");
+  writeFileSync(join(directory, "request"), "1234abcd\n");
+  const { status, said, data } = await run(directory, "restore.service", "ExecStart", withSnapshot("/other"));
+  assert.is(readFileSync(join(data, "f"), "utf8"), "mine");
+  assert.is(status, 1);
+  assert.match(said, "restore-elsewhere");
+});
+
 test("what a restore that was cut off has left does not count", async ({ directory }) => {
   mkdirSync(join(directory, "data.restoring", "old"), { recursive: true });
   const half = `${withSnapshot(directory)}\n[ $1 != restore ]`;

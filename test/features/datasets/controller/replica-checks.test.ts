@@ -6,8 +6,8 @@ import { database, saver, unit } from "../decisions/database.ts";
 
 const environment = `"BACKUP_RESTIC=sftp:copy:" BACKUP_COPY= BACKUP_STOPPED=no RESTIC_REPOSITORY=/var/backups/db`;
 
-async function replicated() {
-  const db = await database({ environment });
+async function replicated(helperOptions = "") {
+  const db = await database({ environment, helperOptions });
   const standby = () => db.state.newestData.get(unit).copy;
   const { link, done } = db.machines[standby().machine];
   /** The next checks have these results. The last one was in an earlier boot. */
@@ -112,16 +112,17 @@ for (const [cause, happen] of Object.entries({
     db.leader.end();
   });
 
-test("the snapshot of a unit that does not commit counts only after the leader has synced it", async () => {
-  const db = await replicated();
-  const [before, { flushReplica }] = [db.savedAt(), db.link];
-  db.link.flushReplica = unknown;
-  await db.save();
-  assert.is(db.savedAt(), before);
-  db.link.flushReplica = flushReplica;
-  await db.pass(10_000);
-  assert.ok(db.savedAt() > before);
-  db.leader.end();
-});
+for (const option of ["ReplicationKey=no", "ReplicationKey=yes"])
+  test(`with ${option}, the snapshot of a unit that does not commit counts only after the leader has synced it`, async () => {
+    const db = await replicated(option);
+    const [before, { flushReplica }] = [db.savedAt(), db.link];
+    db.link.flushReplica = unknown;
+    await db.save();
+    assert.is(db.savedAt(), before);
+    db.link.flushReplica = flushReplica;
+    await db.pass(10_000);
+    assert.ok(db.savedAt() > before);
+    db.leader.end();
+  });
 
 test.run();

@@ -164,4 +164,21 @@ test("the former replica is shown until the new standby has one", async () => {
   leader.end();
 });
 
+test("the cost of snapshots is read after a snapshot, and not after a change of standby", async () => {
+  const { leader, save, pass, machines, home, host, replica } = await copied();
+  let readings = 0;
+  machines[home(unit)].link.measureData = async (what) => {
+    if (what === "runs") readings++;
+    return "";
+  };
+  await save();
+  const { number } = replica.state.newestData.get(unit).copy;
+  const machine = Object.keys(machines).find((id) => id !== home(unit) && id !== host());
+  machines[home(unit)].link.start = async () => "failed";
+  await leader.propose({ kind: "replace-standby", unit, number, machine, isForSpace: true });
+  await pass(31_000);
+  assert.equal([host(), readings], [machine, 1]);
+  leader.end();
+});
+
 test.run();

@@ -168,6 +168,7 @@ test("every directory gets a warning with a remedy that is valid in its unit", (
     warnings(...restored(`${lines}\nDataStandby=yes`, "BACKUP_DIRECTORY=/var/lib/a/b"));
   const options = "[X-Flotilla]\nMaxDataLoss=infinity\nData=/var/lib/a/b";
   assert.match(declared(`StateDirectory=a\n${options}`)[0], "replace Data=/var/lib/a/b with Data=/var/lib/a");
+  assert.match(declared("StateDirectory=c\n[X-Flotilla]\nData=/var/lib/a/b")[0], "add Data=/var/lib/c to");
   assert.match(
     declared("StateDirectory=c\n[X-Flotilla]\nData=/var/lib/c\nData=/var/lib/a/b")[0],
     /^4: \/var\/lib\/c .*flotillactl backup upgrade$/,

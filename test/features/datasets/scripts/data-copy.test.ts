@@ -8,6 +8,7 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
+  statSync,
   symlinkSync,
   utimesSync,
   writeFileSync,
@@ -304,6 +305,7 @@ test("the empty directory of a failed import does not hide the original data", (
   ]);
   assert.is(status, 0, said);
   assert.is(readFileSync(`${data}.dataset${data}/f`, "utf8"), "newest");
+  assert.is(statSync(`${data}.dataset`).mode & 0o777, 0o700, "other users cannot enter the new dataset");
 });
 
 test("a dataset on a synchronous volume lists what it left in the pool and on its standby", ({ machine }) => {
