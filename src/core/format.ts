@@ -77,6 +77,7 @@ export const introducedIn = {
   "kept-definitions": 14,
   "pinned-mounts": 14,
   "dated-silence": 14,
+  "steady-runs": 14,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

@@ -27,6 +27,8 @@ export interface HealthFailure {
   readonly reason: string;
   /** The unit is in a crash loop, which a successful check does not end. */
   readonly isRestarting?: true;
+  /** Format 14: how long a run must last to end the crash loop, for a leader that has not seen the earlier runs. */
+  readonly steadyMs?: number;
   /** No check has succeeded since the start, and the unit sets no limit for that. */
   readonly isStarting?: true;
 }
@@ -59,12 +61,13 @@ interface HealthChange {
   readonly counts: boolean;
   /** The unit is in a crash loop. */
   readonly isRestarting?: true;
+  readonly steadyMs?: number;
   readonly isStarting?: true;
 }
 
 /** A unit has become unhealthy, or is healthy again. Counted failures are remembered like those of OnFailure=. */
 function noteHealth(ctx: ApplyContext, command: HealthChange): Answer {
-  const { held, isHealthy, reason, counts, isRestarting, isStarting } = command;
+  const { held, isHealthy, reason, counts, isRestarting, steadyMs, isStarting } = command;
   if (!isHeld(ctx.state, held) && !(isRestarting && isHeldGlobally(ctx.state, held)))
     return heldChanged(held);
   const { machine } = held;
@@ -76,7 +79,10 @@ function noteHealth(ctx: ApplyContext, command: HealthChange): Answer {
       continue;
     }
     const failure = { machine, generation, at: ctx.at, reason, ...(isStarting && { isStarting }) };
-    ctx.state.ailments.set(unit, isRestarting ? { ...failure, isRestarting } : failure);
+    ctx.state.ailments.set(
+      unit,
+      isRestarting ? { ...failure, isRestarting, ...(steadyMs && { steadyMs }) } : failure,
+    );
     ctx.tell({ kind: "unhealthy", unit, machine, reason });
     const before = ctx.state.failures.get(unit) ?? [];
     if (!counts || before.at(-1)?.generation === generation) continue;
@@ -116,7 +122,7 @@ const wording: Wording<keyof HealthEvents> = {
 const commands = {
   crashed: decision(noteCrash, { format: 12 }),
   health: decision(noteHealth, {
-    format: ({ isRestarting, isStarting }) => (isStarting ? 12 : isRestarting && 4),
+    format: ({ isRestarting, isStarting, steadyMs }) => (steadyMs ? 14 : isStarting ? 12 : isRestarting && 4),
   }),
 };
 

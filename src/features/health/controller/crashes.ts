@@ -44,13 +44,15 @@ export function createCrashLoopDetector(context: LeaderContext): Part {
     const failure = healthFailureOf(view.state, unit);
     return failure?.isRestarting && failure.machine;
   };
-  const propose = async (start: Start, isHealthy: boolean, reason: string): Promise<void> => {
+  const propose = async ({ start, shortRuns }: Watch, isHealthy: boolean, reason: string): Promise<void> => {
     const { unit, machine, bootId, generation } = start;
     const isLaunched = view.state.units.get(unit)?.desired === "launched";
     const counts = isLaunched && remedyFor(view.catalog.get(unit)?.flotilla, true) !== "none";
     const held = { machine, bootId, units: [{ unit, generation }] };
     const decision = { kind: "health", held, isHealthy, reason, counts, isRestarting: true } as const;
-    const answer = await proposeUntilTaken(context, decision);
+    const steady = !isHealthy &&
+      supports(view.state, "steady-runs") && { steadyMs: Math.ceil(steadyMs(shortRuns)) };
+    const answer = await proposeUntilTaken(context, { ...decision, ...steady });
     if (!answer.ok) log("info", `could not record the unit's failures: ${answer.message}`, { unit, machine });
   };
   /** Asks the machine how the runs ended: a worker may well end after each job, without a failure. */
@@ -69,7 +71,7 @@ export function createCrashLoopDetector(context: LeaderContext): Part {
     if (result?.kind !== "good") return;
     const where = view.state.machines.get(machine)?.address ?? machine;
     const often = `${shortRunsMax} times within ${seconds} s`;
-    await propose(start, false, `failed ${often} on ${where}; systemd keeps restarting it`);
+    await propose({ ...watch, shortRuns }, false, `failed ${often} on ${where}; systemd keeps restarting it`);
   };
   const endCrashLoop = async (watch: Watch): Promise<void> => {
     const { unit, machine } = watch.start;
@@ -77,7 +79,7 @@ export function createCrashLoopDetector(context: LeaderContext): Part {
     watches.set(unit, watches.get(unit)?.filter((other) => other !== watch) ?? []);
     // While the machine is not ready the unit may have crashed again. It is watched again later.
     if (recordedOn(unit) === machine && controllers.get(machine)?.units)
-      await propose(watch.start, true, "the unit is running");
+      await propose(watch, true, "the unit is running");
   };
   const attempt = ({ start: { unit } }: Watch, work: Promise<void>): void => {
     work.catch((error) => log("info", describeError(error), { unit }));
@@ -87,7 +89,11 @@ export function createCrashLoopDetector(context: LeaderContext): Part {
     const isRunning = !isWaiting && active !== "inactive" && active !== "failed";
     if (isRunning && watch.fromMs === undefined) {
       watch.fromMs = clock.now();
-      watch.cancel = clock.after(steadyMs(watch.shortRuns), () => attempt(watch, endCrashLoop(watch)));
+      const recorded = healthFailureOf(view.state, watch.start.unit);
+      const recordedMs = recorded?.machine === watch.start.machine ? recorded.steadyMs : undefined;
+      watch.cancel = clock.after(steadyMs(watch.shortRuns, recordedMs), () =>
+        attempt(watch, endCrashLoop(watch)),
+      );
     }
     if (!isRunning && watch.fromMs !== undefined) {
       watch.cancel();
@@ -167,10 +173,11 @@ export function withRun(shortRuns: readonly ShortRun[], run: ShortRun): readonly
 export const isCrashLoop = (shortRuns: readonly ShortRun[]): boolean => shortRuns.length === shortRunsMax;
 
 /** How long the next run must last to count as steady: in a crash loop, as long as all its short runs together. */
-export function steadyMs(shortRuns: readonly ShortRun[]): number {
-  if (!isCrashLoop(shortRuns)) return LONG_MS;
+export function steadyMs(shortRuns: readonly ShortRun[], recordedMs = LONG_MS): number {
+  // A new leader has seen only the latest runs of a recorded crash loop.
+  const leastMs = isCrashLoop(shortRuns) ? STEADY_MS_MIN : recordedMs;
   const sumMs = shortRuns.reduce((sum, run) => sum + lengthOf(run), 0);
-  return Math.min(LONG_MS, Math.max(STEADY_MS_MIN, sumMs));
+  return Math.min(LONG_MS, Math.max(leastMs, sumMs));
 }
 
 export interface Crashes extends Part {

@@ -162,17 +162,22 @@ test("a global unit that keeps failing on one machine is told with that, until i
   assert.is(replica.state.ailments.size, 0);
 });
 
-test("the next leader knows it, and sees when it runs steadily", async () => {
-  const { die, leader, clock, pass, health, events } = await dying("", ["m1"], ["m1"]);
-  await die(8);
-  leader.restarts.end();
-  const next = createCrashLoopDetector({ ...leader, clock, log: silentLog });
-  next.look([unit]);
-  await pass(60_000);
-  assert.is(health()?.status, "unhealthy");
-  await pass(300_000);
-  assert.is(health(), null);
-  assert.is(events("healthy").length, 1);
-});
+for (const [format, steadyMs] of [
+  [13, 300_000],
+  [14, 30_000],
+])
+  test(`the next leader ends a crash loop after a run of ${steadyMs} ms (format ${format})`, async () => {
+    const { die, leader, clock, pass, health, events, replica } = await dying("", ["m1"], ["m1"]);
+    replica.state.format = format;
+    await die(8, 6_000);
+    leader.restarts.end();
+    const next = createCrashLoopDetector({ ...leader, clock, log: silentLog });
+    next.look([unit]);
+    await pass(steadyMs - 2_000);
+    assert.is(health()?.status, "unhealthy");
+    await pass(4_000);
+    assert.is(health(), null);
+    assert.is(events("healthy").length, 1);
+  });
 
 test.run();
