@@ -101,7 +101,7 @@ async function ready(given: string | undefined, { unit, look, json }: Options, s
     ...(await client.call("GET /v1/ready", { query: { machine: machine?.id, look } })),
   };
   const answer = unit === undefined ? whole : about(whole, await expandProjects(client, unit));
-  output({ json }, answer, () => describeReady(answer, clock.wall()));
+  output({ json }, answer, () => describeReady(answer, clock.wall(), unit !== undefined));
   if (!look && !json)
     tell("Not checked, because of --no-look: programs, users, mounts and free space on the machines");
   if (lostIn(answer).size > 0 || otherFailureOf(answer) !== undefined) process.exitCode = exitCodes.failed;
@@ -169,7 +169,7 @@ export function describeLostProtection(before: ReadyAnswer, after: ReadyAnswer):
 const byName = new Intl.Collator("en", { numeric: true });
 
 /** A summary, followed by the details for each machine. */
-export function describeReady(answer: ReadyAnswer, nowMs: number): string[] {
+export function describeReady(answer: ReadyAnswer, nowMs: number, isSelection = false): string[] {
   const { waiting, failing, lateBackups, badBackups, silent } = answer;
   const machines = answer.machines.toSorted((a, b) =>
     byName.compare(shortName(a.machine), shortName(b.machine)),
@@ -185,7 +185,7 @@ export function describeReady(answer: ReadyAnswer, nowMs: number): string[] {
   );
   const empty = machines.filter((machine) => machine.groups.length === 0 && machine.stops.length === 0);
   return [
-    summarize(answer, groups.size, names),
+    summarize(answer, groups.size, names, isSelection),
     ...otherProblems(answer).map(
       (problem) => `${problem.severity === "critical" ? "Critical" : "Warning"}: ${describeProblem(problem)}`,
     ),
@@ -229,7 +229,12 @@ function otherProblems({ problems, waiting, failing }: ReadyAnswer): Problem[] {
   return problems.filter((problem) => needsAttention(problem) && !hasSection(problem));
 }
 
-function summarize(answer: ReadyAnswer, total: number, lost: readonly string[]): string {
+function summarize(
+  answer: ReadyAnswer,
+  total: number,
+  lost: readonly string[],
+  isSelection: boolean,
+): string {
   const { machines } = answer;
   const [only, another] = machines;
   const what = only && !another ? `the loss of ${shortName(only.machine)}` : "the loss of any one machine";
@@ -243,7 +248,9 @@ function summarize(answer: ReadyAnswer, total: number, lost: readonly string[]):
   if (total === 0) return `No running service would be affected by ${what}`;
   const isPartial = machines.some(({ groups }) => groups.some(({ unchecked }) => unchecked?.length));
   const doubt = isPartial ? ", as far as could be checked" : "";
-  return `${total === 1 ? "The only service would survive" : `All ${total} services would survive`} ${what}${doubt}`;
+  const one = isSelection ? "The selected service" : "The only service";
+  const all = `All ${total} ${isSelection ? "selected " : ""}services`;
+  return `${total === 1 ? one : all} would survive ${what}${doubt}`;
 }
 
 type Group = Pick<GroupLossView, "units" | "projects">;
@@ -283,7 +290,11 @@ function describeLoss({
   const sooner = hasFence ? ", or as soon as it is fenced" : "";
   const isLeaderless = votes !== null && votes.left < votes.needed;
   const targets = new Map(groups.flatMap(({ to }) => (to ? [[to.id, to]] : [])));
-  const wait = `${Math.ceil(takeoverMs / 1000)} s`;
+  const waits = groups.flatMap((group) =>
+    group.to ? Math.ceil((group.takeoverMs ?? takeoverMs) / 1000) : [],
+  );
+  const [shortest, longest] = [Math.min(...waits), Math.max(...waits)];
+  const wait = shortest === longest ? `${longest} s` : `${shortest} to ${longest} s`;
   const head = isLeaderless
     ? `the cluster would lose quorum (${votes.left} of ${votes.needed} required members left), so no failover is possible`
     : targets.size > 0

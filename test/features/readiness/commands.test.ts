@@ -21,7 +21,7 @@ test("the exit status says whether every service would survive, or those that ar
   assert.match(all.stdout, /^1 of 2 services would not survive the loss of any one machine: here\.service\n/);
   const some = await run("ready", "--unit", "web*");
   assert.is(some.exitCode, 0, some.stderr);
-  assert.match(some.stdout, /^The only service would survive the loss of any one machine\n/);
+  assert.match(some.stdout, /^The selected service would survive the loss of any one machine\n/);
 });
 
 test("one machine, and JSON", async () => {

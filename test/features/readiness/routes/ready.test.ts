@@ -150,8 +150,9 @@ test("a group with a failover delay is listed with its own wait", async () => {
   const { text } = await told(units, "/v1/ready", ["m1", "m2"]);
   assert.match(
     text,
-    /m1.*after about 5 s\n.*a.service, c.service\n +FailoverDelay= makes a.service wait about 35 s/,
+    /m1.*after about 5 to 35 s\n.*a.service, c.service\n +FailoverDelay= makes a.service wait about 35 s/,
   );
+  assert.match((await told({ "a.service": delayed }, "/v1/ready", ["m1", "m2"])).text, "after about 35 s");
 });
 
 test("the API turns a maintenance on and off, and nothing survives a loss meanwhile", async () => {
