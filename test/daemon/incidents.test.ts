@@ -5,7 +5,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { standardLease } from "../../src/core/lease/tolerance.ts";
 import { followLeadership } from "../../src/daemon/leadership.ts";
-import { openNotifier } from "../../src/daemon/monitor/notifier.ts";
+import { openNotifier, postWebhook } from "../../src/daemon/monitor/notifier.ts";
 import { silentLog } from "../../src/util/log.ts";
 import { leading } from "../core/leader/leading.ts";
 import { fakeMachine } from "../core/leader/link.ts";
@@ -261,6 +261,60 @@ for (const [seconds, expected] of [
     assert.is(new Set(received(/db/).map(({ incident }) => incident.id)).size, 1);
     assert.ok(received(/db/).at(-1).incident.isOver);
   });
+
+for (const [seconds, isRecovering, count] of [
+  [14, true, 1],
+  [40, true, 2],
+  [40, false, 1],
+])
+  test(`a loss that is confirmed after ${seconds} s is the last word (recovery: ${isRecovering})`, async () => {
+    const db = await database({ ...standby, options: "HealthCheck=tcp:80\nHealthStartPeriod=1h" });
+    const { run } = await notifierOf(db);
+    for (const id of isRecovering ? [] : ["m2", "m3"])
+      db.machines[id].link.checkHealth = async () => ({ kind: "bad", reason: "refused" });
+    db.cutOff("m1");
+    await run(seconds);
+    const [{ stay }] = db.state.newestData.get(unit).lostWrites;
+    const outcome = { files: 3, lastWriteAt: 0 };
+    await db.leader.propose({ kind: "lost-writes-compared", unit, stay, outcome });
+    await run(isRecovering ? 20 : 110);
+    assert.equal(kinds(/db/), ["failover occurred", ...Array(count).fill("data-loss occurred")]);
+    const { message, incident } = received(/db/).at(-1);
+    assert.match(message, "lost changes to 3 files");
+    assert.equal(incident, { ...received(/db/)[0].incident, isOver: isRecovering });
+  });
+
+test("an open incident does not hide a failover", async () => {
+  const cluster = await leading("m1", "m2");
+  await cluster.start({ [unit]: `${service}Restart=always\n` });
+  const { run } = await notifierOf(cluster);
+  cluster.machines.m1.become(unit, "auto-restart");
+  await run(20);
+  cluster.cutOff("m1");
+  await run(40);
+  assert.equal(kinds(/db/), ["unit-restarting firing", "failover occurred", "unit-restarting resolved"]);
+});
+
+test("the chat text does not repeat a line, unless another comes between", async () => {
+  const batch = ["firing", "resolved", "resolved", "firing"].map((status) => ({
+    status,
+    severity: "warning",
+    message: "x",
+  }));
+  await postWebhook(webhook, "here", batch);
+  const [{ text, notifications }] = receiver.requests;
+  assert.is(text, "[harbour] warning: x\n[harbour] resolved: x\n[harbour] warning: x");
+  assert.equal(notifications, batch);
+});
+
+test("the leader tells the webhook of another member's failed calls, but not of its own", async () => {
+  const cluster = await leading("m1");
+  const reports = new Map([["here", { webhookError: "status 503" }]]);
+  await (await notifierOf({ ...cluster, reports })).run(20);
+  assert.equal(kinds(), []);
+  await (await notifierOf({ ...cluster, reports, consensus: { ...cluster.consensus, id: "other" } })).run(20);
+  assert.equal(kinds(), ["webhook-failing firing"]);
+});
 
 const beginnings = () => [...new Set(received().map(({ incident }) => Date.parse(incident.since)))];
 

@@ -23,7 +23,7 @@ interface ObservedEvent {
   readonly alert: Alert;
   /** The start of its downtime. */
   readonly since: number;
-  /** It withdraws the loss that was reported at this time. */
+  /** It withdraws or confirms the loss that was reported at this time. */
   readonly lostAt?: number | undefined;
 }
 
@@ -44,7 +44,7 @@ interface Findings {
   /** The problems that have lasted long enough for a notification. */
   readonly due: Alert[];
   readonly events: Alert[];
-  readonly withdrawals: ObservedEvent[];
+  readonly comparisons: ObservedEvent[];
   since: number;
   /** For each problem, since when its unit has been running; infinite while it is down. */
   readonly runningSince: number[];
@@ -84,7 +84,7 @@ export function createIncidentTracker(
         problems: [],
         due: [],
         events: [],
-        withdrawals: [],
+        comparisons: [],
         since,
         runningSince: [],
       };
@@ -97,7 +97,7 @@ export function createIncidentTracker(
       const { alert, since, lostAt } = event;
       const name = subjects.nameOf(alert.subject);
       if (lostAt === undefined) findingsOf(`${OUTAGE}/${name}`, name, since).events.push(alert);
-      else findingsOf(`${OUTAGE}/${name}`, name, wallMs).withdrawals.push(event);
+      else findingsOf(`${OUTAGE}/${name}`, name, wallMs).comparisons.push(event);
     }
     const classified = problems.filter(needsAttention).flatMap((problem) => {
       const found = subjects.classify(problem);
@@ -129,20 +129,21 @@ export function createIncidentTracker(
     const incidents: { key: string; incident: Incident | null }[] = [];
     const notifications: Notification[] = [];
     for (const [key, findings] of collect(ledger, observation)) {
-      if (incidents.length >= CHANGES_MAX && findings.events.length + findings.withdrawals.length === 0)
+      if (incidents.length >= CHANGES_MAX && findings.events.length + findings.comparisons.length === 0)
         continue;
       const [topic = ""] = key.split("/");
       const before = ledger.incidents.get(key) ?? null;
       const occasion = { key, wallMs, isOutage: topic === OUTAGE, units: subjects.unitsOf(findings.name) };
       const isGood = findings.problems.length === 0 && subjects.isKnownGood(findings.name, topic);
       const endedAt = Math.min(ends.get(key) ?? wallMs, wallMs);
-      const { incident, send = [] } = before
-        ? advance(withoutWithdrawn(before, findings), findings, isGood ? endedAt : null, occasion)
+      const open = before && withComparisons(before, findings);
+      const { incident, send = [] } = open
+        ? advance(open, findings, isGood ? endedAt : null, occasion)
         : begin(findings, isGood, occasion);
       if (incident && findings.problems.length > 0)
         ends.set(key, Math.max(before ? endedAt : findings.since, ...findings.runningSince));
       else ends.delete(key);
-      for (const { alert, since } of findings.withdrawals)
+      for (const { alert, since } of findings.comparisons.filter((one) => !isHeldIn(open, one)))
         notifications.push(
           ...announce({ name: findings.name, since }, [alert], occasion, incident?.since !== since),
         );
@@ -207,12 +208,22 @@ function begin(
 const latest = (events: readonly Alert[]): Alert[] =>
   events.toSorted((a, b) => Number(isLoss(a)) - Number(isLoss(b))).slice(-DETAILS_MAX);
 
-/** The end of an incident must not report a loss that has been withdrawn. */
-function withoutWithdrawn(incident: Incident, { withdrawals }: Findings): Incident {
-  const isWithdrawn = ({ subject, at }: Alert): boolean =>
-    withdrawals.some(({ alert, lostAt }) => alert.subject === subject && lostAt === Date.parse(at));
-  return { ...incident, events: incident.events.filter((event) => !isLoss(event) || !isWithdrawn(event)) };
+const isResultOf = (loss: Alert, { alert, lostAt }: ObservedEvent): boolean =>
+  isLoss(loss) && alert.subject === loss.subject && lostAt === Date.parse(loss.at);
+
+/** An incident must report neither a loss that has been withdrawn, nor the estimate of one that has been confirmed. */
+function withComparisons(incident: Incident, { comparisons }: Findings): Incident {
+  const events = incident.events.flatMap((event) => {
+    const { status, message } = comparisons.find((one) => isResultOf(event, one))?.alert ?? event;
+    return status === "resolved" ? [] : { ...event, message };
+  });
+  return { ...incident, events };
 }
+
+/** A loss that is still held will carry the result of its comparison. */
+const isHeldIn = (incident: Incident | null, comparison: ObservedEvent): boolean =>
+  incident?.events.some((event) => incident.held.includes(event.id) && isResultOf(event, comparison)) ===
+  true;
 
 function advance(
   before: Incident,
@@ -227,6 +238,13 @@ function advance(
   const hasRelapsed = findings.problems.length > 0 || !findings.events.every(isLoss);
   const healthyAt = (hasRelapsed ? null : before.healthyAt) ?? goodSince;
   const incident = { ...before, events, held: idsOf(held), healthyAt };
+  // An incident that began with a problem announces its first failover too.
+  const failovers = findings.events.filter((event) => !isLoss(event));
+  if (failovers.length > 0 && before.events.every(isLoss))
+    return {
+      incident: { ...incident, held: idsOf(held.filter(isLoss)) },
+      send: announce(incident, failovers, occasion),
+    };
   if (isGood && wallMs - (healthyAt ?? wallMs) >= RESOLVE_AFTER_MS)
     return { incident: null, send: conclude(incident, occasion) };
   const isOld = ({ at }: Alert): boolean => wallMs - Date.parse(at) >= HELD_MS_MAX;

@@ -15,7 +15,7 @@ import { spanWords } from "../../page/names.ts";
 
 type History = Pick<ClusterState, "events" | "stays" | "machines">;
 
-/** Returns an alert if the event is a failover, a loss of data, or the withdrawal of a loss. */
+/** Returns an alert if the event is a failover, a loss of data, or the withdrawal or confirmation of a loss. */
 export function alertOfEvent(history: History, event: ClusterEvent, id: EventId): Alert | undefined {
   const { unit = "", at } = event;
   const [previous, current] = (history.stays.get(unit) ?? []).filter(({ since }) => since <= at).slice(-2);
@@ -28,14 +28,15 @@ export function alertOfEvent(history: History, event: ClusterEvent, id: EventId)
     at: new Date(at).toISOString(),
     message: nameMachines(message, history.machines).replace(/ \([0-9a-f]{32}\)/g, ""),
   });
-  if (withdrawnLossAt(event) !== undefined)
+  if ("lostAt" in event && event.files === 0)
     return { ...occurred("data-loss", "info", worded(event).message), status: "resolved" };
   // The very first placement has no earlier writes to lose.
   const missingMs = current ? current.missingMs : (previous?.missingMs ?? 0);
   const lacksWrites = event.kind === "data-restored" && missingMs !== 0;
   if (lacksWrites || event.kind === "data-stale" || event.kind === "data-left")
     return occurred("data-loss", "critical", worded(event).message);
-  if (event.kind === "primary-forced") return occurred("data-loss", "critical", worded(event).message);
+  if (event.kind === "primary-forced" || event.kind === "writes-compared")
+    return occurred("data-loss", "critical", worded(event).message);
   if (event.kind === "failed-over") return occurred("failover", "warning", worded(event).message);
   if (event.kind !== "placed" || !previous || !current || !wasForcedOut(history, unit, previous))
     return undefined;
@@ -46,9 +47,9 @@ export function alertOfEvent(history: History, event: ClusterEvent, id: EventId)
   return occurred("failover", "warning", `${action} machine ${current.machine}: ${previous.left?.why}`);
 }
 
-/** If the event shows that a failover lost nothing: the time of the event that reported the loss. */
-export const withdrawnLossAt = (event: ClusterEvent): number | undefined =>
-  "lostAt" in event && event.files === 0 ? event.lostAt : undefined;
+/** If the event shows what a failover really lost: the time of the event that reported the loss. */
+export const comparedLossAt = (event: ClusterEvent): number | undefined =>
+  "lostAt" in event ? event.lostAt : undefined;
 
 /** Whether a launched unit left its machine because the machine or the unit failed, and not by plan. */
 function wasForcedOut(
@@ -78,7 +79,7 @@ function wasForcedOut(
 /** When the downtime began that led to this event. */
 export function downtimeStartOf({ stays, events, downSince }: ClusterState, event: ClusterEvent): number {
   const { unit = "", kind } = event;
-  const at = withdrawnLossAt(event) ?? event.at;
+  const at = comparedLossAt(event) ?? event.at;
   const isOrigin = ({ left }: HistoryEntry): boolean =>
     left !== null && left.at <= at && left.cause !== "failed-start";
   if (kind === "placed" || kind === "writes-compared")

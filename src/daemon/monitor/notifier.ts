@@ -25,7 +25,7 @@ import { describeError } from "../../util/error.ts";
 import type { Log } from "../../util/log.ts";
 import type { Config } from "../config.ts";
 import { createIncidentTracker, type Observation } from "./incidents.ts";
-import { alertOfEvent, downtimeStartOf, withdrawnLossAt } from "./notifications.ts";
+import { alertOfEvent, comparedLossAt, downtimeStartOf } from "./notifications.ts";
 import { memberAlone, subjectsOf } from "./subjects.ts";
 
 export interface NotifierOptions {
@@ -114,7 +114,7 @@ export async function openNotifier(
       .filter(({ id, event }) => isAfter(id, position) && isAfter(id, last) && event.at >= sinceMs)
       .flatMap(({ id, event }) => {
         const alert = alertOfEvent(state, event, id);
-        return alert ? { alert, since: downtimeStartOf(state, event), lostAt: withdrawnLossAt(event) } : [];
+        return alert ? { alert, since: downtimeStartOf(state, event), lostAt: comparedLossAt(event) } : [];
       })
       .slice(0, BATCH_MAX);
   }
@@ -155,7 +155,11 @@ export async function openNotifier(
       const { ledger } = store;
       const [nowMs, wallMs] = [clock.now(), clock.wall()];
       const subjects = subjectsOf(cluster, here.leader.view, wallMs);
-      const [problems, events] = [findProblems(cluster), newEvents(ledger)];
+      // An alert about this member's own calls could arrive only when it is no longer true.
+      const problems = findProblems(cluster).filter(
+        ({ kind, member }) => kind !== "webhook-failing" || member !== consensus.id,
+      );
+      const events = newEvents(ledger);
       const isHolding =
         ledger.outbox.length > 0 || [...ledger.incidents.values()].some(({ held }) => held.length > 0);
       // An event must not be judged again after the history that explains it has expired.
@@ -260,9 +264,11 @@ export function postWebhook(
   member: string,
   notifications: readonly Notification[],
 ): Promise<void> {
-  const lines = notifications.map(
+  const all = notifications.map(
     ({ status, severity, message }) => `[${label}] ${status === "resolved" ? status : severity}: ${message}`,
   );
+  // The end of an outage resolves each of its alerts with the same message.
+  const lines = all.filter((line, index) => line !== all[index - 1]);
   const more = lines.length > LINES_MAX ? [`and ${lines.length - LINES_MAX} more`] : [];
   const text = [...lines.slice(0, LINES_MAX), ...more].join("\n");
   const signal = AbortSignal.timeout(TIMEOUT_MS);

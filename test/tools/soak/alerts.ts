@@ -40,6 +40,10 @@ function isOpen({ kind, subject, status, incident }: Notification, later: readon
   );
 }
 
+/** The late confirmation of one loss must not pass for the report of the next. */
+const isConfirmation = ({ message, incident }: Notification) =>
+  incident?.isOver && /^\S+ lost changes to /.test(message);
+
 export type Alerts = Awaited<ReturnType<typeof receiveAlerts>>;
 
 export async function receiveAlerts(address: string, note: (line: string) => void) {
@@ -96,10 +100,12 @@ export async function receiveAlerts(address: string, note: (line: string) => voi
         .filter(({ kind }) => !present.some((problem) => problem.kind === kind))
         .map(({ kind, message }) => `the alert ${kind} was never resolved: ${message}`),
     missing: () => {
-      const isReported = [...received.values()].some(
-        ({ kind, status, at }) =>
-          kind === "data-loss" && status !== "resolved" && Date.parse(at) >= (lossSinceMs ?? 0),
-      );
+      const isReported = [...received.values()]
+        .filter((one) => !isConfirmation(one))
+        .some(
+          ({ kind, status, at }) =>
+            kind === "data-loss" && status !== "resolved" && Date.parse(at) >= (lossSinceMs ?? 0),
+        );
       return lossSinceMs === undefined || isReported
         ? undefined
         : "a failover lost writes, but the webhook received no data-loss";

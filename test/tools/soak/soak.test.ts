@@ -94,10 +94,10 @@ test("an alert is false unless a fault explains it, and lost writes require one"
     [],
   );
   const alerts = await receiveAlerts("127.0.0.1", () => {});
-  const post = (kind, ms) =>
+  const post = (kind, ms, fields) =>
     fetch(alerts.url, {
       method: "POST",
-      body: JSON.stringify({ notifications: [{ id: ms, kind, at: new Date(ms), message: ms }] }),
+      body: JSON.stringify({ notifications: [{ id: ms, kind, at: new Date(ms), message: ms, ...fields }] }),
     });
   try {
     alerts.excuse(100_000, 200_000);
@@ -107,6 +107,8 @@ test("an alert is false unless a fault explains it, and lost writes require one"
       alerts.falseAlerts().map((line) => line.split(": ")[1]),
       ["50000", "400000"],
     );
+    const confirmation = { message: "db.service lost changes to 1 file", incident: { isOver: true } };
+    await post("data-loss", 205_000, confirmation);
     assert.match(alerts.missing(), "no data-loss");
     await post("data-loss", 210_000);
     assert.is(alerts.missing(), undefined);
