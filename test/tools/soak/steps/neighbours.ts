@@ -15,6 +15,8 @@ import type { Step, Turn } from "./step.ts";
 const LEFT_MIB = 48;
 /** The others could not write this much beside a complete replica of that project. */
 const NEEDED_MIB = 64;
+/** A transfer of a whole pool may still be under way, and its standby then waits up to a minute for btrfs to free space. */
+const TRANSFER_S = 120;
 
 async function eventually(site: Site, ...args: string[]) {
   const failure = `${args.join(" ")} fails on fit machines`;
@@ -119,7 +121,7 @@ async function fillPool(turn: Turn) {
   }
   await expectWrites(site, [other]);
   await operator.on(home, "rm", `${volumeOf(filler.name)}/ballast`);
-  await eventually(site, "backup", "run", filler.name);
+  await eventually({ ...site, patienceS: site.patienceS + TRANSFER_S }, "backup", "run", filler.name);
   await awaitBackup(site);
 }
 
