@@ -4,6 +4,13 @@ import type { Results } from "./results.ts";
 export type Rows = readonly (readonly string[])[];
 
 const HEADER = ["Measure", "Result"];
+const SERVICES = {
+  "app-redis": "Redis on shared storage",
+  store: "The example of `init`",
+  compose: "A Compose project",
+  postgresql: "Replicated PostgreSQL",
+  control: "An unmanaged Redis",
+};
 const STORIES = {
   "000": "Redis in Docker, on shared storage",
   "001": "MariaDB on Gluster",
@@ -34,6 +41,28 @@ export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
       spread("until the address answers on another machine"),
     ],
     ["samples with it on two machines", median("- samples with it on two machines")],
+  ],
+  "bench blackouts": ({ median, spread, highest }) => [
+    ["Service", "Added to a blackout", "Pauses in ten minutes of loss"],
+    ...Object.entries(SERVICES).map(([name, service]) => [
+      service,
+      spread(`blackouts: ${name}, added downtime`),
+      median(`packet loss: ${name}, added downtime`),
+    ]),
+    [],
+    HEADER,
+    ...["restarts", "reboots", "lost writes"].map((name) => [name, highest(name)]),
+  ],
+  "bench availability": ({ median }) => [
+    ["Fault", SERVICES["app-redis"], SERVICES.store, "Its lost writes"],
+    ...["starved machine", "saturated link", "reboot", "power cut", "power cut of the leader"].map(
+      (fault) => [
+        fault,
+        ...["app-redis, added downtime", "store, added downtime", "store, lost writes"].map((name) =>
+          median(`${fault}: ${name}`),
+        ),
+      ],
+    ),
   ],
   "story all": ({ field }) => [
     ["Service", "Downtime", "Lost writes"],
