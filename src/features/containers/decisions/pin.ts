@@ -5,6 +5,7 @@ import { splitWords } from "../../../core/unit/values.ts";
 import { artifactPath } from "../../artifacts/options.ts";
 import { isCredentials } from "../options/credentials.ts";
 import { bundleOf, isContainer, isImageReference, type PinnedImage } from "../options.ts";
+import { START_WORD } from "./start-line.ts";
 
 /** The image that a generated service names. */
 export interface WantedImage {
@@ -60,7 +61,7 @@ function findImage(
     all.filter((one) => one.section === section && one.key === key).slice(-1);
   const later = wordsIn(last("X-Container", "Exec")).filter((word) => word === reference).length;
   const [start] = last("Service", "ExecStart");
-  const words = [...(start?.text.matchAll(/"(?:\\.|[^"\\])*"|\S+/g) ?? [])];
+  const words = [...(start?.text.matchAll(START_WORD) ?? [])];
   const at = words.filter(([word]) => word === reference).at(-1 - later)?.index;
   return start && at !== undefined ? { line: start.line, at } : undefined;
 }

@@ -1,10 +1,10 @@
 // Compose containers of earlier generations lack lines that the conversion writes today. They get them on the machines, because a
 // new definition would restart them.
 
+import { START_LINE, startWordsOf } from "../decisions/start-line.ts";
 import { dataDirectoryOf, recordedGeneration } from "../options/compose.ts";
 
 const RUNTIME = "%t/flotilla-compose/";
-const WORD = /"(?:\\.|[^"\\])*"|\S+/g;
 
 /** The text to install for a container. A user's edit of the first generation's script lacks the functions for the new lines. */
 export function upgradeComposeUnit(text: string, hasCurrentScript: boolean): string {
@@ -31,7 +31,7 @@ function withKernelSupport(text: string): string {
   if (step === undefined) return text;
   const limits = text.match(/(?<=^PodmanArgs=)--memory(-reservation|-swap)?=\S+$/gm) ?? [];
   const adapt = (line: string): string => {
-    const words = (line.match(WORD) ?? []).map((word, index, all) => withLabel(word, all[index - 1]));
+    const words = startWordsOf(line).map((word, index, all) => withLabel(word, all[index - 1]));
     // The first occurrence is Podman's option. A later one is an argument of the container.
     const positions = limits.map((limit) => words.indexOf(limit)).filter((index) => index >= 0);
     if (positions.length === 0) return words.join(" ");
@@ -39,7 +39,7 @@ function withKernelSupport(text: string): string {
     kept.splice(Math.min(...positions), 0, "$MEMORY_OPTIONS");
     return `${step} memory_options ${limits.join(" ")}\nEnvironmentFile=-${RUNTIME}%N/@memory\n${kept.join(" ")}`;
   };
-  return text.replace(/^ExecStart=.*/m, adapt);
+  return text.replace(START_LINE, adapt);
 }
 
 /** Lets Podman label a mount of Flotilla's own files for containers. Labeling a path of the user could lock other services out. */

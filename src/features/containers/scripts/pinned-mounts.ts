@@ -1,16 +1,14 @@
 import type { UnitRecord } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { View } from "../../../core/schedule/view.ts";
+import { START_LINE, startWordsOf } from "../decisions/start-line.ts";
 import { dataDirectoryOf } from "../options/compose.ts";
 import { composeScript } from "./compose.ts";
 
 /** Not in the unit's RuntimeDirectory=, which systemd deletes recursively. The scripts of `run` and `cp` also know this path. */
 const PINS = "/run/flotilla-mounts/%N";
-const START = /^ExecStart=[^\n]*/m;
 const PREPARATION =
   /(?<=^ExecStartPre=\S+ \S+ )(?:empty_volume|as_reader .+ shared_directory) (?:"(.+?)"|([^ \n]+))/gm;
-/** Other spaces, such as the ideographic one, are letters to systemd and Quadlet. */
-const WORD = /"(?:\\.|[^"\\])*"|[^ \t]+/g;
 
 interface Bind {
   /** The position of its word in ExecStart=. */
@@ -19,8 +17,6 @@ interface Bind {
   readonly source: string;
   readonly isWritable: boolean;
 }
-
-const startWordsOf = (text: string): string[] => START.exec(text)?.[0].match(WORD) ?? [];
 
 function bindsIn(words: readonly string[]): Bind[] {
   return words.flatMap((word, index) => {
@@ -83,6 +79,6 @@ export function withPinnedMounts({ state, catalog }: View, record: UnitRecord): 
     .replace(PREPARATION, (call, quoted, plain) =>
       pinned.has(quoted ?? plain) ? `before_pin ${call}` : call,
     )
-    .replace(START, () => [...lines, words.join(" ")].join("\n"));
+    .replace(START_LINE, () => [...lines, words.join(" ")].join("\n"));
   return { ...record, text };
 }

@@ -21,6 +21,7 @@ test("only mounts of Flotilla's own paths get a shared SELinux label", () => {
     [`-v ${data}/db:/db`, `-v ${data}/db:/db:z`],
     ["-v %t/flotilla-compose/%N/key:/key:ro,exec", "-v %t/flotilla-compose/%N/key:/key:ro,exec,z"],
     [`"--volume=${data}/a b:/a b"`, `"--volume=${data}/a b:/a b:z"`],
+    [`-v ${data}/a\u3000b:/db web 1\u00a0kg`, `-v ${data}/a\u3000b:/db:z web 1\u00a0kg`],
     [`-v ${data}/db:/db:ro,Z -v ${data}/log:/log:z`],
     ["-v /home:/home -v nfs:/nfs"],
     [`web ${data}/db:/db "a  \\" -v ${data}/db:/db b"`],
