@@ -6,9 +6,9 @@ import { isRunning } from "../../../core/reconcile/plan.ts";
 import { type Catalog, closureOf, createCatalog } from "../../../core/schedule/catalog.ts";
 import { overlap } from "../../../core/unit/claim.ts";
 import { matchGlob } from "../../../core/unit/glob.ts";
-import { parseUnitName } from "../../../core/unit/name.ts";
 import { isPart, parseUnit, type Unit } from "../../../core/unit/unit.ts";
 import { dataOf } from "../../containers/decisions/compose/changes.ts";
+import { claimedName } from "../state.ts";
 import type { Change, Plan } from "./plan.ts";
 
 export const parseKnown = ({ name, text = "", files = [] }: UnitView): Unit =>
@@ -68,10 +68,9 @@ export function findMissedRenames(
 ): MissedRename[] {
   const stateful = all.filter(({ local: { unit } }) => unit.flotilla.data && !unit.isTemplate);
   if (stateful.length === 0) return [];
-  const familyOf = (name: string): string => parseUnitName(name).template ?? name;
-  const families = new Set(all.map(({ name }) => familyOf(name)));
+  const families = new Set(all.map(({ name }) => claimedName(name)));
   return gone
-    .filter(({ name, isTemplate }) => !isTemplate && !families.has(familyOf(name)))
+    .filter(({ name, isTemplate }) => !isTemplate && !families.has(claimedName(name)))
     .map(parseKnown)
     .flatMap((old) => {
       const sharing = stateful.filter(({ local }) =>
