@@ -43,7 +43,7 @@ async function outputOf(full, command) {
     call: async (route) => answers[route](),
     journal: async () => {},
     units: async () => ({ units: [unit] }),
-    machines: async () => ({ machines: [{ ...full, pool }] }),
+    machines: async () => (full ? { machines: [{ ...full, pool }] } : new Promise(() => {})),
     desire: async () => {
       output += "STOP";
       throw new Error("end of the test");
@@ -85,5 +85,10 @@ for (const [title, command] of Object.entries({
   test(`${title} warns of a full pool before it stops the service`, async () => {
     assert.match(await outputOf(home, command), /Warning: .*the pool of .* is full.*STOP/s);
   });
+
+test("a restore says that it could not check the pool, and proceeds", async () => {
+  const output = await outputOf(undefined, (session) => restoreBackup(session, name, options));
+  assert.match(output, /Warning: cannot check .*timed out.*STOP/s);
+});
 
 test.run();
