@@ -132,7 +132,16 @@ test("a project whose rollback has failed returns with the command that apply na
 test("the snapshot survives the pool's retention and two moves", async () => {
   const id = keptIn(await run(0, "apply", shop("echo code3 >>/data/log; sleep 9999")));
   await shell("shop", "for i in $(seq 21); do systemctl start flotilla-backup@shop.service; done");
-  assert.equal((await snapshotsOf("shop")).slice(0, -20), [id]);
+  const { snapshots } = JSON.parse(await expect("backup", "list", "shop", "--json"));
+  const minuteOf = (index) => snapshots[index].time.slice(0, 16);
+  // The pool also keeps the last snapshot of each minute.
+  const pinned = snapshots
+    .slice(0, -20)
+    .filter((one, index) => one.id === id || minuteOf(index) === minuteOf(index + 1));
+  assert.equal(
+    pinned.map((one) => one.id),
+    [id],
+  );
   await leaveStandby("shop");
   await run(0, "rollback", "shop", "--data", "--yes", "--timeout=60");
   assert.is(await readShop(), "code1 code1 code1");
