@@ -53,11 +53,16 @@ export function waitSync(limitMs: number, done: () => boolean): boolean {
   return true;
 }
 
-/** Polls `done` every 20 ms until it holds; throws `what` when `limitMs` passed first. */
+/**
+ * Polls `done` until it holds; throws `what` when `limitMs` passed first. In a long wait, a costly check is repeated less often,
+ * because it would take a whole core from the machines that it waits for.
+ */
 export async function waitUntil(limitMs: number, what: string, done: () => boolean | Promise<boolean>) {
-  const end = performance.now() + limitMs;
-  while (!(await done())) {
-    if (performance.now() > end) throw new Error(`${what}: not within ${limitMs} ms`);
-    await new Promise((resolve) => setTimeout(resolve, 20));
+  const startMs = performance.now();
+  for (let checkMs = startMs; !(await done()); checkMs = performance.now()) {
+    const nowMs = performance.now();
+    if (nowMs - startMs > limitMs) throw new Error(`${what}: not within ${limitMs} ms`);
+    const pauseMs = Math.min(4 * (nowMs - checkMs), (nowMs - startMs) / 10, 2_000);
+    await new Promise((resolve) => setTimeout(resolve, Math.max(20, pauseMs)));
   }
 }
