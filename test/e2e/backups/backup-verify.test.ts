@@ -81,4 +81,20 @@ test("after a power cut the copy is gone", async () => {
   assert.is(await copies(), "");
 });
 
+test("an operation that systemd stops is interrupted, and neither succeeds nor finds a fault", async () => {
+  const stop = async (verb: string) => {
+    await shell("rm -f /run/blocked");
+    const asked = ctl(["backup", verb, keep]);
+    await waitUntil(60_000, "it blocks", async () => (await shell("cat /run/blocked || true")) !== "");
+    await shell('systemctl stop "$(cat /run/blocked)"');
+    const { code, stderr } = await asked;
+    return `${verb}: ${code} ${/was interrupted/.test(stderr)}`;
+  };
+  await shell("echo 'ps -o unit:99= -p $$ | xargs >/run/blocked; sleep 300' >/run/block");
+  await useStore([], store, "verify_every=", "verify=trap '' TERM; sh /run/block");
+  const verified = await stop("verify");
+  await useStore(["RESTIC_PASSWORD_COMMAND=sh /run/block"], "repository=/srv/nas/new", "verify_every=");
+  assert.equal([verified, await stop("init")], ["verify: 1 true", "init: 1 true"]);
+});
+
 test.run();

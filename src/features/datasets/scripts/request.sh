@@ -29,10 +29,14 @@ END
   # Unmounting the repository stops the transient unit instead of waiting for it.
   repository=$(setting "$unit" RESTIC_REPOSITORY)
   mount=$(systemd-escape --path --suffix=mount "$(timeout -s KILL 5 findmnt -nro TARGET -T "${repository:-/}" || echo /)")
+  # systemd-run reports success for a program that SIGTERM has ended.
+  # shellcheck disable=SC2016
+  report_stop='case $SERVICE_RESULT:$EXIT_CODE in success:killed | timeout:killed) echo "backup-interrupted: stopped by systemd" >&2; exit 1 ;; esac'
   began=$(date +%s) status=0
   # shellcheck disable=SC2086 # $options is a list of words
   systemd-run --quiet --wait --pipe --collect --service-type=exec -p "RuntimeMaxSec=$limit" -p TimeoutStopSec=5 \
-    -p "PartOf=$mount" -p "After=$mount" $options --setenv="SETTINGS=$(property "$unit" Environment)" "$@" || status=$?
+    -p "PartOf=$mount" -p "After=$mount" -p "ExecStopPost=/bin/sh -c '$report_stop'" \
+    $options --setenv="SETTINGS=$(property "$unit" Environment)" "$@" || status=$?
   [ $status = 0 ] || [ $(($(date +%s) - began)) -lt "$limit" ] || echo "backup-timeout: exceeded the timeout of $limit s" >&2
   [ $status = 0 ] || [ "$unit" != "$restore" ] || echo "(using the settings and the secret file of $unit)" >&2
   return $status

@@ -163,19 +163,13 @@ try_password() {
   restic cat config --no-lock >/dev/null
 }
 
-print_output() {
-  [ -z "$stopped" ] || echo "backup-interrupted: the verification was stopped" >"$SCRATCH/output"
-  tail -c 100000 "$SCRATCH/output" >&3
-}
-
 # verify ATTEMPT SNAPSHOT, one at a time on a machine. The output goes to a file first, so that the verification finishes even
 # if the leader that asked for it is gone. The next leader repeats the ATTEMPT, and gets the stored result.
 verify() {
-  attempt=$1 id=$2 good=$BACKUP_LOCK.good stopped=''
+  attempt=$1 id=$2 good=$BACKUP_LOCK.good
   mkdir -m 700 "$SCRATCH"
   exec 3>&1 >"$SCRATCH/output" 2>&1
-  trap stopped=1 TERM
-  trap print_output EXIT
+  trap 'tail -c 100000 "$SCRATCH/output" >&3' EXIT
   exec 8>>/run/flotilla-verify
   flock 8
   if [ -n "$attempt" ] && [ "$(sed 1q "$good" 2>/dev/null)" = "$attempt" ]; then sed 1d "$good"; return; fi

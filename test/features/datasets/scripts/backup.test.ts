@@ -104,8 +104,10 @@ function verifyingMachine(size = 10) {
   write("systemctl", `case $3 in LoadState) echo loaded;; Environment) cat ${directory}/$5;; esac`);
   write(
     "systemd-run",
-    `while [ "$1" != /bin/sh ]; do case $1 in --setenv=*) export "\${1#*=}";; esac; shift; done
-export SCRATCH=${directory}/scratch; "$@"; status=$?; rm -rf "$SCRATCH"; exit $status`,
+    `while [ "$1" != /bin/sh ]; do case $1 in --setenv=*) export "\${1#*=}";; ExecStopPost=*) post=\${1#*=};; esac; shift; done
+export SCRATCH=${directory}/scratch; "$@"; status=$?; rm -rf "$SCRATCH"
+[ $status = 143 ] || exit $status
+SERVICE_RESULT=success EXIT_CODE=killed sh -c "$post"`,
   );
   write(
     "restic",
