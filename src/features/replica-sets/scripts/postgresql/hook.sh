@@ -186,7 +186,7 @@ follow() {
   save_state
   remove_marker problem
   write_standby_role "$1"
-  kill -HUP "$postmaster"
+  signal_server reload
   role=standby
 }
 
