@@ -92,6 +92,8 @@ test("an operation that systemd stops is interrupted, and neither succeeds nor f
   };
   await shell("echo 'ps -o unit:99= -p $$ | xargs >/run/blocked; sleep 300' >/run/block");
   await useStore([], store, "verify_every=", "verify=trap '' TERM; sh /run/block");
+  // The cluster may have repeated the long verification of the previous test.
+  await shell("systemctl stop 'run-*.service'");
   const verified = await stop("verify");
   await useStore(["RESTIC_PASSWORD_COMMAND=sh /run/block"], "repository=/srv/nas/new", "verify_every=");
   assert.equal([verified, await stop("init")], ["verify: 1 true", "init: 1 true"]);
