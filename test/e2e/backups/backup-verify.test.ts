@@ -62,8 +62,10 @@ test("the next leader takes over what the one before had begun", async () => {
 
 test("who unmounts the repository need not wait, and that is no failure", async () => {
   await shell("mkdir -p /mnt/store; mount -t tmpfs tmpfs /mnt/store; cp -a /srv/nas/keep /mnt/store");
-  await useStore([], "repository=/mnt/store/keep", ...check("exec 7</mnt/store/keep/config; sleep 300"));
-  await waitUntil(60_000, "there is a copy", async () => (await copies()) !== "");
+  const holding = check("exec 7</mnt/store/keep/config; touch /run/holding; sleep 300");
+  await useStore([], "repository=/mnt/store/keep", ...holding);
+  await waitUntil(90_000, "the check runs", async () => (await shell("ls /run/holding || true")) !== "");
+  assert.is.not(await copies(), "");
   await shell("timeout 20 systemctl stop mnt-store.mount; ! mountpoint -q /mnt/store");
   await waitUntil(10_000, "the copy is removed", async () => (await copies()) === "");
   assert.is((await backup())?.problem, null);
