@@ -151,7 +151,7 @@ test("a pool that is nearly full or read-only is reported", async () => {
   await expectStatus(/the pool of m2 is read-only.*the pool of m1 is nearly full: \d+M of 640M free/s);
   await shell(m1, `rm ${pool}/large; sync -f ${pool}`);
   await shell(m2, `mount -o remount,rw ${pool}`);
-  await expectStatus(/^(?!.*pool).*healthy/is);
+  await expectStatus(/^(?!.*pool).*running/is);
 });
 
 test("after a power cut, a unit that requires the pool finds it", async () => {
