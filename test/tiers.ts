@@ -52,10 +52,11 @@ export const linuxClientFiles = [
 /** The rig tests of `just ci`. Long files come first, so that parallel rigs end together. */
 export const ciRigFiles = inFolder(
   "test/e2e",
-  `failover/outage storage/replica-set power/compose
+  `failover/outage storage/replica-set power/compose cluster/bootstrap units/repair
+  backups/declared-backup storage/pool-scripts docs/readme
   cluster/upgrade-released docs/tutorial units/health cluster/monitoring machine/machine
   cluster/restore cluster/reboots failover/address cluster/security units/dns
-  failover/lease power/sync`,
+  failover/lease failover/leader-change power/sync`,
 );
 
 /** `just ci` also runs these, in this order, on one cluster. */
