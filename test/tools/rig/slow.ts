@@ -43,7 +43,9 @@ export async function takeCensus(machines: readonly Machine[]): Promise<Census> 
 export async function takeBaseline(machines: readonly Machine[], members: number): Promise<Census> {
   for (let attempt = 1; ; attempt++) {
     const census = await takeCensus(machines);
-    if (machines.every(({ name }) => census.get(`${kinds[0]} on ${name}`)! > members)) return census;
+    // This census may have seen a connection before its sessions were open.
+    if (machines.every(({ name }) => census.get(`${kinds[0]} on ${name}`)! > members))
+      return takeCensus(machines);
     if (attempt === 10) throw new Error(`the members do not connect: ${[...census].join("; ")}`);
   }
 }
