@@ -40,21 +40,21 @@ function lowerPriority(pid: number): void {
   if (existsSync(autogroup)) writeFileSync(autogroup, "19");
 }
 
-const environmentOf = ({ name, needsMachines }: Job) => ({
+const environmentOf = ({ name, needsMachines }: Job, journals: string) => ({
   ...process.env,
   NO_COLOR: "1",
   // Otherwise the demo would pass on simulated machines.
-  ...(needsMachines ? { FLOTILLA_REQUIRE_RIG: "1" } : {}),
+  ...(needsMachines ? { FLOTILLA_REQUIRE_RIG: "1", FLOTILLA_RIG_JOURNALS: journals } : {}),
   // Node parses extra certificates at each of thousands of starts, for up to 0.2 s. Only npm may need them.
   ...(/package|install/.test(name) ? {} : { NODE_EXTRA_CA_CERTS: undefined }),
 });
 
-/** Runs one job to its end; gives its output and, unless it ended well, how it ended. */
-export function runJob(job: Job): Promise<{ output: string; ending: string | undefined }> {
+/** Runs one job to its end; gives its output and, unless it ended well, how it ended. Its rigs write to the file `journals`. */
+export function runJob(job: Job, journals: string): Promise<{ output: string; ending: string | undefined }> {
   return new Promise((resolve) => {
     const child = spawn(job.argv[0], job.argv.slice(1), {
       detached: true,
-      env: environmentOf(job),
+      env: environmentOf(job, journals),
       stdio: ["ignore", "pipe", "pipe"],
     });
     child.on("error", ({ message }) => resolve({ output: "", ending: message }));

@@ -2,6 +2,7 @@ import { existsSync, readdirSync, rmSync } from "node:fs";
 import { cgroupsStartingWith } from "./cgroup.ts";
 import { allClaims, releaseNumber } from "./claim.ts";
 import { rigHome } from "./image.ts";
+import { saveJournal } from "./journals.ts";
 import { linksOf, removeLinks } from "./network.ts";
 import { killProcesses, sweep } from "./power.ts";
 import { readPidFile } from "./process.ts";
@@ -33,6 +34,7 @@ export function removeRig(name: string): void {
     const running = cgroupsStartingWith(prefix).map((cgroup) => cgroup.slice(prefix.length));
     const machines = [...new Set([...onDisk, ...running])];
     for (const index of machines) killProcesses(`${directory}/m${index}`, prefix + index);
+    for (const index of machines) saveJournal(`${directory}/m${index}`);
     for (const index of machines) sweep(`${directory}/m${index}`, prefix + index);
     removeLinks(number);
     if (linksOf(number).length > 0)
