@@ -39,7 +39,8 @@ const endpoints = (first) =>
   `--endpoint=${[...new Set([first, ...rig.machines])].map(({ address }) => `https://${address}:7401`)}`;
 
 const compose = `
-x-flotilla: { interval: 10s }
+# The longer lease after a change of leader would use up nearly all of the default limit.
+x-flotilla: { interval: 10s, max_data_loss: 5m }
 services:
   db:
     build: image
