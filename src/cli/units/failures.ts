@@ -1,5 +1,6 @@
 import { dataRollbackHint, statusOn } from "../../api/contract/health.ts";
 import type { Reason, UnitView } from "../../api/contract/unit.ts";
+import { withDeadline } from "../../core/machine/ssh/lifetime.ts";
 import { describeFailedStart } from "../../core/unit/status.ts";
 import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";
 import { describePoolProblems } from "../../features/datasets/commands/pool-problems.ts";
@@ -44,14 +45,7 @@ async function lastLinesOf(
   let text = "";
   const query = { units: [unit], machine, lines: count, output: "cat", follow: false } as const;
   const reading = client.journal(query, (chunk) => void (text += chunk));
-  await new Promise<void>((resolve) => {
-    const cancel = clock.after(LIMIT_MS, resolve);
-    const end = (): void => {
-      cancel();
-      resolve();
-    };
-    reading.then(end, end);
-  });
+  await Promise.allSettled([withDeadline(reading, { clock, limitMs: LIMIT_MS, what: "journal", at: unit })]);
   const lines = text.split("\n").filter((line) => line.trim() !== "");
   // systemd repeats its warnings each time it reads the unit.
   return lines.filter((line, index) => lines.lastIndexOf(line) === index);
