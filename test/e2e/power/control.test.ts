@@ -44,6 +44,18 @@ for (const name of ["ext4", "btrfs", "pool"]) {
 }
 await shell("mv /srv/nas/pool.img /; sync -f /");
 
+function canShutDownBtrfs(): boolean {
+  const [image, point] = [`${rig.storage.directory}/btrfs.img`, `${rig.directory}/probe`];
+  command("mount", "-o", "loop,X-mount.mkdir", image, point);
+  try {
+    return shutDownFileSystems([image], [point]).length > 0;
+  } finally {
+    command("umount", point);
+  }
+}
+// On kernels that cannot, the rig warns that a btrfs data disk loses nothing. A pool still loses data with the disk below it.
+const losing = canShutDownBtrfs() ? everywhere : everywhere.filter((point) => point !== "/mnt/btrfs");
+
 async function mountImages(): Promise<void> {
   for (const [point, image] of Object.entries(images))
     await shell('mount -o loop,X-mount.mkdir "$@"', image, point);
@@ -77,12 +89,12 @@ async function survivors(stop: () => unknown, directories: readonly string[]): P
 }
 
 const cuts: readonly [string, () => unknown, readonly string[]][] = [
-  ["a power cut", () => machine.vanish(), everywhere],
-  ["`rig kill`", () => ["kill", "boot"].map(rigCommand), everywhere],
+  ["a power cut", () => machine.vanish(), losing],
+  ["`rig kill`", () => ["kill", "boot"].map(rigCommand), losing],
   [
     "a fencing device",
     () => neighbor.exec("sh", "-c", "printf 'action=off\\npassword=tide\\nplug=m1\\n' | fence_rig"),
-    everywhere,
+    losing,
   ],
   ["a forced reboot", forceReboot, onRootDisk],
 ];
