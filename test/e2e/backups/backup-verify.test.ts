@@ -27,6 +27,11 @@ test("a snapshot is verified without being asked for, and nothing stays behind",
   await waitUntil(10_000, "the copy is removed", async () => (await copies()) === "");
 });
 
+test("a reload of systemd does not fail a verification", async () => {
+  await useStore([], store, "verify_every=", "verify=systemctl daemon-reload");
+  await expect("backup", "verify", keep);
+});
+
 test("a failed one is an event, and `ready` and `why` name it until it is good again", async () => {
   await useStore([], store, ...check("exit 7"));
   await waitUntil(60_000, "it has failed", async () => (await backup())?.problem != null);

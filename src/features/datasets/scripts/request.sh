@@ -29,13 +29,14 @@ END
   # Unmounting the repository stops the transient unit instead of waiting for it.
   repository=$(setting "$unit" RESTIC_REPOSITORY)
   mount=$(systemd-escape --path --suffix=mount "$(timeout -s KILL 5 findmnt -nro TARGET -T "${repository:-/}" || echo /)")
-  # systemd-run reports success for a program that SIGTERM has ended.
+  # systemd-run reports success for a program that SIGTERM has ended. The check is passed as a variable, because a reload of
+  # systemd 252 corrupts "$" and ";" in the commands of a transient unit.
   # shellcheck disable=SC2016
   report_stop='case $SERVICE_RESULT:$EXIT_CODE in success:killed | timeout:killed) echo "backup-interrupted: stopped by systemd" >&2; exit 1 ;; esac'
   began=$(date +%s) status=0
   # shellcheck disable=SC2086 # $options is a list of words
   systemd-run --quiet --wait --pipe --collect --service-type=exec -p "RuntimeMaxSec=$limit" -p TimeoutStopSec=5 \
-    -p "PartOf=$mount" -p "After=$mount" -p "ExecStopPost=/bin/sh -c '$report_stop'" \
+    -p "PartOf=$mount" -p "After=$mount" --setenv="REPORT_STOP=$report_stop" -p "ExecStopPost=/bin/sh -c 'printenv REPORT_STOP | sh'" \
     $options --setenv="SETTINGS=$(property "$unit" Environment)" "$@" || status=$?
   [ $status = 0 ] || [ $(($(date +%s) - began)) -lt "$limit" ] || echo "backup-timeout: exceeded the timeout of $limit s" >&2
   [ $status = 0 ] || [ "$unit" != "$restore" ] || echo "(using the settings and the secret file of $unit)" >&2
