@@ -93,8 +93,10 @@ function confined(
     "--property=TimeoutStopSec=1",
     `--setenv=LANG=C`,
   ];
+  // Variables are for the shell to expand. A "$$" stays, because existing commands may use it to get past systemd.
+  const words = command.map((word) => word.replaceAll(/\$\$?/g, () => "$$"));
   return {
-    argv: ["systemd-run", ...options, ...limits, "--", ...command],
+    argv: ["systemd-run", ...options, ...limits, "--", ...words],
     end: () =>
       void spawn("systemctl", ["kill", "--signal=KILL", unit], { stdio: "ignore" }).on("error", () => {}),
   };

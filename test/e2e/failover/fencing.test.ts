@@ -64,6 +64,12 @@ async function now(via?: Machine): Promise<number> {
   return (await scene.client(via).call("GET /v1/events")).events.at(-1)?.index ?? 0;
 }
 
+test("the shell expands the variables of a fencing command", async () => {
+  // The second spelling is the one that worked in 0.8.0.
+  for (const variable of [`\${n}`, `$\${n}`])
+    await expect("machine", "set-fence", "m1", `--command=n=3; test "$1 node${variable}" = "status node3"`);
+});
+
 test("a device is taken when it says that its machine is on, and its secret is shown nowhere", async () => {
   // Room for a busy host: what is tested is which proof comes first, and not how fast.
   await expect("lease", "--ttl=6000");
