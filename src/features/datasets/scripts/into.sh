@@ -154,7 +154,7 @@ receive() {
   mkdir -p "${directory%/*}"
   ! is_in_volume "$directory" || BACKUP_DIRECTORY=$directory grow_volume_for "$need"
   expect_room restore-no-room "${directory%/*}/" "$need"
-  trap 'exit 1' TERM
+  trap 'fail backup-interrupted "stopped by systemd"' TERM
   trap 'rm -rf "$work"' EXIT
   mkdir -m 700 "$work"
   unpack

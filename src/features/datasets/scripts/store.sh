@@ -133,6 +133,7 @@ stage() {
   use_restic
   exec 9>>"$BACKUP_LOCK"
   flock -s 9
+  trap 'fail backup-interrupted "stopped by systemd"' TERM
   trap 'rm -rf "$staging"' EXIT
   rm -rf "$staging" "$BACKUP_DIRECTORY.staged"
   mkdir -m 700 "$staging"

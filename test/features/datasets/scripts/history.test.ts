@@ -1,5 +1,5 @@
 import { spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -43,7 +43,8 @@ function run(cluster: string, program: string, args: string[], variables: object
     ...{ BACKUP_DIRECTORY: `${root}/data`, BACKUP_LOCK: `${root}/lock`, RESTORE_REQUEST: `${root}/request` },
     ...{ RESTIC_CACHE_DIR: `${root}/cache`, ...variables },
   };
-  const result = spawnSync("sh", ["-ec", programText(program), "backup", ...args], { env, encoding: "utf8" });
+  const script = `export PROGRAM_PID=$$\n${programText(program)}`;
+  const result = spawnSync("sh", ["-ec", script, "backup", ...args], { env, encoding: "utf8" });
   return { ...result, calls: readFileSync(`${root}/calls`, "utf8") };
 }
 
@@ -137,6 +138,13 @@ test("a replica set is empty only if its repository answers", () => {
   writeFileSync(`${root}/restic`, "#!/bin/sh\necho 'connection refused. Is there a repository' >&2; exit 1");
   const { status, stdout } = run("", "store", ["stage_latest"]);
   assert.equal([status, stdout], [1, ""]);
+});
+
+test("a staging that is stopped removes its partial copy", () => {
+  writeFileSync(`${root}/restic`, `#!/bin/sh\nmkdir -p ${root}/data.restoring${root}/data`);
+  const { stderr } = run("", "store", ["stage", "0", ""], { RESTORE_AFTER: "kill $PROGRAM_PID" });
+  assert.not.ok(existsSync(`${root}/data.restoring`));
+  assert.match(stderr, "backup-interrupted");
 });
 
 test.run();
