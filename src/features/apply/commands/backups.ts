@@ -1,3 +1,4 @@
+import { parseUnitFile } from "../../../core/unit/file.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { projectOf } from "../../containers/options/compose.ts";
 import type { Change } from "./plan.ts";
@@ -6,8 +7,12 @@ function lacksBackup(
   text: string,
   files: readonly { kind: string; text?: string | undefined }[] = [],
 ): boolean {
-  const whole = [text, ...files.map((file) => (file.kind === "drop-in" ? file.text : ""))].join("\n");
-  return /^\s*Data *= *\S/m.test(whole) && !/^\s*DataBackup *= *\S/m.test(whole);
+  const dropIns = files.flatMap((file) => (file.kind === "drop-in" ? (file.text ?? []) : []));
+  const options = [text, ...dropIns]
+    .flatMap((one) => parseUnitFile(one, "unit file").entries)
+    .flatMap((entry) => (entry.kind === "assignment" && entry.section === "X-Flotilla" ? entry : []));
+  const isSet = (name: string): boolean => Boolean(options.findLast(({ key }) => key === name)?.value);
+  return isSet("Data") && !isSet("DataBackup");
 }
 
 /** One note for each service whose data have no backup from this change on. Later releases do not repeat it. */
