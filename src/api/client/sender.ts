@@ -63,7 +63,7 @@ export const connectionHint = (kind: Endpoint["kind"], code: string, platform: N
     : hints[kind];
 
 const hints: Readonly<Record<Endpoint["kind"], string>> = {
-  unix: "start flotillad on this host, or select a member with --endpoint https://HOST:PORT or FLOTILLACTL_ENDPOINT",
+  unix: "create a cluster with flotillactl init and bootstrap, start flotillad on this host, or select a member with --endpoint https://HOST:PORT or FLOTILLACTL_ENDPOINT",
   http: "flotillad serves plain HTTP only if [api] http_port is set in its configuration",
   https: "check that flotillad is running and its port is open, or select another member with --endpoint",
 };

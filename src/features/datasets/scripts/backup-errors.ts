@@ -123,7 +123,7 @@ const explanations: readonly Explanation[] = [
     code: "backup-no-machine",
     says: /backup-no-machine:/,
     message: "the service has no standby machine",
-    hint: "a standby is chosen among the eligible machines once the service is running; check flotillactl list-machines and flotillactl ready",
+    hint: "a standby is chosen among the eligible machines once the service is running and its data directory exists; check that path, flotillactl list-machines and flotillactl ready",
   },
   {
     code: "backup-unrelated",
