@@ -14,7 +14,7 @@ export async function judgeReports(
   trouble: () => Promise<string | undefined>,
   { seconds = LAG_S, isCritical = false } = {},
 ) {
-  const problem = await persisting(seconds, async () => {
+  const check = async () => {
     if (!(await trouble())) return undefined;
     const [ready, { stdout }] = await Promise.all([
       operator.ask("ready", "--no-look", "--unit", "db@*"),
@@ -24,7 +24,9 @@ export async function judgeReports(
     const content = contentReports(ready.code, status?.findings, isCritical);
     const fault = await trouble();
     return content && fault ? `${content}, but ${fault}` : undefined;
-  });
+  };
+  // On a busy host, one check can use up all the time, and see only the last moment of a failover.
+  const problem = (await check()) && (await persisting(seconds, check));
   if (problem) report("false_reports", problem);
 }
 
