@@ -5,6 +5,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { standardLease } from "../../src/core/lease/tolerance.ts";
 import { followLeadership } from "../../src/daemon/leadership.ts";
+import { conclude } from "../../src/daemon/monitor/notifications.ts";
 import { openNotifier, postWebhook } from "../../src/daemon/monitor/notifier.ts";
 import { silentLog } from "../../src/util/log.ts";
 import { leading } from "../core/leader/leading.ts";
@@ -104,6 +105,22 @@ test("the end of a failover begins with the downtime and the lost writes", async
     /^db.service was down for [\d.]+ s and may have lost up to \d+ s of writes; .* cp --from \S+:\/var\/lib\/db db:\//,
   );
   assert.equal(kinds(/^(?!db)/), ["machine-unavailable firing"]);
+});
+
+test("a replica set was not down if only a standby has restarted", () => {
+  const name = "db@.service";
+  const units = ["primary", "standby"].map((role) => ({
+    name: role,
+    replicaOf: name,
+    replication: { role },
+  }));
+  const endOf = (...subjects) => {
+    const events = subjects.map((subject) => ({ kind: "failover", subject }));
+    const incident = { name, since: 0, firing: [], events, held: [], healthyAt: 1_000 };
+    return conclude(incident, { key: name, wallMs: 2_000, isOutage: true, units })[0].message;
+  };
+  assert.match(endOf("standby"), "had replicas down");
+  assert.match(endOf("standby", "primary"), "was down");
 });
 
 test("a loss is also reported if the service never recovers", async () => {

@@ -165,7 +165,11 @@ function describeOutage(
   { units }: Occasion,
 ): string {
   const hasReplicas = units.some((unit) => unit.isGlobal || (unit.replicaOf === name && !unit.replication));
-  const downtime = `${name} ${hasReplicas ? "had replicas down" : "was down"} for ${spanWords(downtimeMs)}`;
+  const standbys = units.filter(({ replication }) => replication && replication.role !== "primary");
+  const isOfStandbys = [...events, ...firing].every(({ subject }) =>
+    standbys.some((unit) => unit.name === subject),
+  );
+  const downtime = `${name} ${hasReplicas || (standbys.length > 0 && isOfStandbys) ? "had replicas down" : "was down"} for ${spanWords(downtimeMs)}`;
   const present = describePresent(units.filter(isLaunched));
   const setAside = units.flatMap(({ name: unit, lostWrites = [] }) =>
     lostWrites.filter(({ at }) => Date.parse(at) >= since).map((lost) => ({ unit, lost })),
