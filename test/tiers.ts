@@ -19,7 +19,8 @@ export const costlyFiles = inFolder(
   features/apply/commands/images cli/left-behind released/compose features/readiness/commands
   compat/commands/backup-rendering template/backup template/caddy-traffic features/artifacts/commands
   features/rollouts/unfinished-rollbacks features/apply/commands/admission core/raft/tls-transport
-  core/leader/large-group runner/run features/apply/commands/renames`,
+  core/leader/large-group runner/run features/apply/commands/renames features/apply/commands/apply
+  features/datasets/controller/slow-snapshots cli/roles released/members`,
 );
 
 /** Likewise, but these only compute, so `just ci` can run them at a low priority beside the rigs. */
