@@ -114,13 +114,14 @@ test("a replica set was not down if only a standby has restarted", () => {
     replicaOf: name,
     replication: { role },
   }));
-  const endOf = (...subjects) => {
+  const endOf = (subjects, failedOverAt = -1) => {
     const events = subjects.map((subject) => ({ kind: "failover", subject }));
     const incident = { name, since: 0, firing: [], events, held: [], healthyAt: 1_000 };
-    return conclude(incident, { key: name, wallMs: 2_000, isOutage: true, units })[0].message;
+    return conclude(incident, { key: name, wallMs: 2_000, isOutage: true, units, failedOverAt })[0].message;
   };
-  assert.match(endOf("standby"), "had replicas down");
-  assert.match(endOf("standby", "primary"), "was down");
+  assert.match(endOf(["standby"]), "had replicas down");
+  assert.match(endOf(["standby", "primary"]), "was down");
+  assert.match(endOf(["standby"], 500), "was down", "after a failover and a switchover back");
 });
 
 test("a loss is also reported if the service never recovers", async () => {

@@ -133,7 +133,7 @@ export function createIncidentTracker(
         continue;
       const [topic = ""] = key.split("/");
       const before = ledger.incidents.get(key) ?? null;
-      const occasion = { key, wallMs, isOutage: topic === OUTAGE, units: subjects.unitsOf(findings.name) };
+      const occasion = occasionOf(key, findings.name, observation);
       const isGood = findings.problems.length === 0 && subjects.isKnownGood(findings.name, topic);
       const endedAt = Math.min(ends.get(key) ?? wallMs, wallMs);
       const open = before && withComparisons(before, findings);
@@ -154,6 +154,14 @@ export function createIncidentTracker(
     return { incidents, notifications: inTimeOrder(notifications), lastAlertId: events.at(-1)?.alert.id };
   };
 }
+
+const occasionOf = (key: string, name: string, { subjects, wallMs }: Observation): Occasion => ({
+  key,
+  wallMs,
+  isOutage: key.startsWith(`${OUTAGE}/`),
+  units: subjects.unitsOf(name),
+  failedOverAt: subjects.failedOverAt(name),
+});
 
 function delayOf({ kind }: Problem, isUnreachable: boolean, ttlMs: number): number {
   if (isUnreachable) return UNREACHABLE_AFTER_MS;

@@ -105,6 +105,7 @@ export interface Occasion {
   readonly wallMs: number;
   readonly isOutage: boolean;
   readonly units: readonly UnitView[];
+  readonly failedOverAt: number | undefined;
 }
 
 /** One notification for all these alerts. It takes its fields from the first, or from the same alert of the main unit. */
@@ -162,14 +163,16 @@ function describePresent(launched: readonly UnitView[]): string {
 function describeOutage(
   { name, since, events, firing }: Incident,
   downtimeMs: number,
-  { units }: Occasion,
+  { units, failedOverAt = -Infinity }: Occasion,
 ): string {
   const hasReplicas = units.some((unit) => unit.isGlobal || (unit.replicaOf === name && !unit.replication));
   const standbys = units.filter(({ replication }) => replication && replication.role !== "primary");
-  const isOfStandbys = [...events, ...firing].every(({ subject }) =>
-    standbys.some((unit) => unit.name === subject),
-  );
-  const downtime = `${name} ${hasReplicas || (standbys.length > 0 && isOfStandbys) ? "had replicas down" : "was down"} for ${spanWords(downtimeMs)}`;
+  // After a failover, a present standby may have been the primary.
+  const isOfStandbys =
+    standbys.length > 0 &&
+    failedOverAt < since &&
+    [...events, ...firing].every(({ subject }) => standbys.some((unit) => unit.name === subject));
+  const downtime = `${name} ${hasReplicas || isOfStandbys ? "had replicas down" : "was down"} for ${spanWords(downtimeMs)}`;
   const present = describePresent(units.filter(isLaunched));
   const setAside = units.flatMap(({ name: unit, lostWrites = [] }) =>
     lostWrites.filter(({ at }) => Date.parse(at) >= since).map((lost) => ({ unit, lost })),

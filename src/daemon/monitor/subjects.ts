@@ -18,6 +18,8 @@ export interface Subjects {
   beganAt(problem: Problem): number | undefined;
   /** A crash loop stays a problem until a run has lasted. This is when the present run began. */
   runningSince(problem: Problem): number | undefined;
+  /** When the replica set last replaced a failed primary. */
+  failedOverAt(name: string): number | undefined;
   /** Whether work that is under way explains the problem. */
   isExpected(problem: Problem): boolean;
   /** The absence of problems proves nothing while a unit starts, or before a new leader has reached its machine. */
@@ -81,6 +83,19 @@ function recoveringSince(unit: UnitView | undefined): number | undefined {
   return isRecovering && starts.length > 0 ? Math.max(...starts) : undefined;
 }
 
+/** Whether the unit or a copy of its data is on the machine, or the unit has left it for its reboot. */
+function usesMachine(state: View["state"], { name, observed, backup }: UnitView, id: string): boolean {
+  const turn = state.events.findLast(({ kind, machine }) => kind === "reboot-turn" && machine === id);
+  const volume = [...state.syncVolumes.values()].find(({ unit }) => unit === name);
+  return (
+    [backup?.copiedTo?.id, volume?.primary.machine, volume?.secondary?.machine].includes(id) ||
+    observed.some(({ machine }) => machine.id === id) ||
+    (state.stays.get(name) ?? []).some(
+      ({ machine, left }) => machine === id && (!left || left.at >= (turn?.at ?? 0)),
+    )
+  );
+}
+
 export function subjectsOf(
   { units, machines }: ClusterView,
   { state, catalog, failoverObstacles }: View,
@@ -116,18 +131,6 @@ export function subjectsOf(
   const changed = new Set(recent.filter(({ kind }) => plannedEvents.includes(kind)).map(({ unit }) => unit));
   const rebooting = machines.find(({ isRebooting }) => isRebooting)?.id;
   const rebooted = recent.flatMap(({ kind, machine }) => (kind === "reboot-over" && machine ? machine : []));
-  /** Whether the unit or a copy of its data is on the machine, or the unit has left it for its reboot. */
-  const usesMachine = ({ name, observed, backup }: UnitView, id: string): boolean => {
-    const turn = state.events.findLast(({ kind, machine }) => kind === "reboot-turn" && machine === id);
-    const volume = [...state.syncVolumes.values()].find(({ unit }) => unit === name);
-    return (
-      [backup?.copiedTo?.id, volume?.primary.machine, volume?.secondary?.machine].includes(id) ||
-      observed.some(({ machine }) => machine.id === id) ||
-      (state.stays.get(name) ?? []).some(
-        ({ machine, left }) => machine === id && (!left || left.at >= (turn?.at ?? 0)),
-      )
-    );
-  };
 
   return {
     nameOf,
@@ -151,6 +154,8 @@ export function subjectsOf(
     },
     beganAt: (problem) => outageStartOf(state, problem),
     runningSince: ({ unit = "" }) => recoveringSince(views.get(unit)),
+    failedOverAt: (name) =>
+      state.events.findLast(({ kind, unit = "" }) => kind === "failed-over" && nameOf(unit) === name)?.at,
     isExpected: ({ kind, unit = "" }) => {
       const view = views.get(unit);
       const isSlowStart = kind === "unit-unhealthy" && view?.health?.code === "slow-start";
@@ -161,7 +166,7 @@ export function subjectsOf(
       const awaited = own.flatMap(({ startsAfter = "" }) => views.get(startsAfter) ?? []);
       // Any machine may hold a repository, or a replica of a shared volume.
       const isAffectedBy = (id: string): boolean =>
-        redundancyKinds.includes(kind) || [...own, ...awaited].some((one) => usesMachine(one, id));
+        redundancyKinds.includes(kind) || [...own, ...awaited].some((one) => usesMachine(state, one, id));
       if (rebooting !== undefined && isAffectedBy(rebooting)) return true;
       if (own.some(({ downSince, replication }) => downSince && !replication)) return false;
       return (
@@ -190,6 +195,7 @@ export const memberAlone = (hasLeader: boolean, heardAt: number | undefined): Su
   classify: ({ kind }) => ({ name: "cluster", topic: kind }),
   beganAt: () => heardAt,
   runningSince: () => undefined,
+  failedOverAt: () => undefined,
   isExpected: () => false,
   isKnownGood: () => hasLeader,
 });
