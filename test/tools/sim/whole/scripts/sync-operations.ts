@@ -41,10 +41,12 @@ const reboots = scripted([ledger], async (tools) => {
   if (state().rebootRound?.stopped) judge.object(`the reboots stop: ${state().rebootRound?.stopped}`);
   if (copies() !== before) judge.object("a planned reboot discards a copy");
 
-  await operators.reboot([spare, primary], false, clock.now() + 60_000);
   const { boot } = spare;
+  // If its response is lost, the request may last longer than the reboot.
+  const request = operators.reboot([spare, primary], false, clock.now() + 60_000);
   await expect("stuck: the spare does not reboot", () => spare.boot !== boot);
   mirrors.withoutModule.add(spare.id);
+  await request;
   await untilOver();
   if (!state().rebootRound?.stopped?.includes("missing the kernel module drbd"))
     judge.object("the reboots go on without the module");
