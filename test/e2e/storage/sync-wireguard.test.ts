@@ -68,7 +68,9 @@ async function untilServing(machine: Machine, copies: number): Promise<void> {
     const observed = (await cluster.unit("log-server.service"))?.observed ?? [];
     if (!observed.some((one) => one.machine.address === machine.address && one.active === "active"))
       return false;
-    return (await cluster.client().call("GET /v1/datasets")).datasets[0]?.volume?.copies === copies;
+    // The encryption of a rebuild saturates that processor, so the script may take minutes.
+    const { datasets } = await cluster.client().call("GET /v1/datasets", { heldMs: LIMIT_MS });
+    return datasets[0]?.volume?.copies === copies;
   };
   await until(`${machine.name} serves with ${copies} good copies`, isServing, LIMIT_MS);
 }
