@@ -5,14 +5,7 @@ import { endJobs, type Job, runJob } from "./runner/job.ts";
 import { isSuccess, programOutcome, readOutcome, withoutSkips } from "./runner/outcome.ts";
 import { filesOf, jobsOf, type Stage, stagesMatching, type Tier, tiers } from "./runner/plan.ts";
 import { lineOf, printJobs, printSummary } from "./runner/report.ts";
-import {
-  hasPassed,
-  newJournalFile,
-  type Result,
-  readResults,
-  recordResult,
-  takeJournals,
-} from "./runner/results.ts";
+import { hasPassed, type Result, readResults, recordResult } from "./runner/results.ts";
 import { namedJobs, shardOf } from "./runner/selection.ts";
 import { workingTree } from "./runner/tree.ts";
 import { parseCommandLine } from "./tools/command-line.ts";
@@ -89,9 +82,7 @@ function resume(): void {
 
 async function run(job: Job): Promise<void> {
   const startMs = performance.now();
-  const journalFile = newJournalFile();
-  const { output, ending } = await runJob(job, journalFile);
-  const journals = takeJournals(journalFile);
+  const { output, ending, journals } = await runJob(job);
   if (isInterrupted) return;
   const outcome = job.kind === "tests" ? readOutcome(output, ending) : programOutcome(ending);
   const seconds = Math.round(performance.now() - startMs) / 1000;

@@ -1,6 +1,7 @@
 import { spawn } from "node:child_process";
-import { existsSync, writeFileSync } from "node:fs";
-import { setPriority } from "node:os";
+import { randomUUID } from "node:crypto";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { setPriority, tmpdir } from "node:os";
 import { signal as sendSignal } from "../tools/rig/process.ts";
 import { removeAbandonedRigs } from "../tools/rig/remove.ts";
 
@@ -49,8 +50,22 @@ const environmentOf = ({ name, needsMachines }: Job, journals: string) => ({
   ...(/package|install/.test(name) ? {} : { NODE_EXTRA_CA_CERTS: undefined }),
 });
 
-/** Runs one job to its end; gives its output and, unless it ended well, how it ended. Its rigs write to the file `journals`. */
-export function runJob(job: Job, journals: string): Promise<{ output: string; ending: string | undefined }> {
+interface Exit {
+  readonly output: string;
+  /** How the job ended, unless it succeeded. */
+  readonly ending: string | undefined;
+}
+
+/** Runs one job to its end, and collects the journals of its machines. */
+export async function runJob(job: Job): Promise<Exit & { readonly journals: string }> {
+  const file = `${tmpdir()}/flotilla-journals-${randomUUID()}`;
+  const exit = await runProcess(job, file);
+  const journals = existsSync(file) ? readFileSync(file, "utf8") : "";
+  rmSync(file, { force: true });
+  return { ...exit, journals };
+}
+
+function runProcess(job: Job, journals: string): Promise<Exit> {
   return new Promise((resolve) => {
     const child = spawn(job.argv[0], job.argv.slice(1), {
       detached: true,

@@ -1,7 +1,5 @@
 // The results of all runs in this checkout.
-import { randomUUID } from "node:crypto";
-import { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import type { Outcome } from "./outcome.ts";
 
 export interface Result extends Outcome {
@@ -25,15 +23,6 @@ const environment: string = [
 ].join(" ");
 
 export const hasPassed = ({ failed, skipped }: Outcome): boolean => failed === 0 && skipped === 0;
-
-export const newJournalFile = (): string => `${tmpdir()}/flotilla-journals-${randomUUID()}`;
-
-/** Reads and removes the journals that a job's rigs have saved. */
-export function takeJournals(file: string): string {
-  const journals = existsSync(file) ? readFileSync(file, "utf8") : "";
-  rmSync(file, { force: true });
-  return journals;
-}
 
 /** Returns the result with the name of its log. */
 export function recordResult(result: Result, output: string): Result {
