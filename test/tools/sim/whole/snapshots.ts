@@ -16,10 +16,10 @@ interface Snapshot extends Copy {
 export function createSnapshots(off: ReadonlySet<string>, full: ReadonlySet<string>) {
   const all: Snapshot[] = [];
   /**
-   * The machine that was chosen last, and how many snapshots there were then; undefined: none was ever chosen; null: it has become
-   * that of the data themselves.
+   * The standby that was chosen last with its replacements, and how many snapshots there were then; undefined: none was ever chosen;
+   * null: the service has moved there.
    */
-  let chosen: { readonly machine: string; readonly after: number } | null | undefined;
+  let chosen: { readonly machines: string[]; readonly after: number } | null | undefined;
 
   /** Where the unit with this source, on this machine, saves to or reads from; undefined: it cannot. */
   const repositoryOf = (machine: string, source: string): Pick<Snapshot, "on" | "choice"> | undefined => {
@@ -46,13 +46,17 @@ export function createSnapshots(off: ReadonlySet<string>, full: ReadonlySet<stri
       return there.toSorted((a, b) => a.stay - b.stay || a.written - b.written).at(-1);
     },
     applied: (command: Command): void => {
-      if (command.kind === "copy-place") chosen = { machine: command.machine, after: all.length };
-      const isThere = command.kind === "newest-data" && command.machine === chosen?.machine;
+      if (command.kind === "copy-place") chosen = { machines: [command.machine], after: all.length };
+      // A replaced standby remains the fallback until its successor has a snapshot.
+      if (command.kind === "replace-standby") chosen?.machines.push(command.machine);
+      const isThere = command.kind === "newest-data" && command.machine === chosen?.machines.at(-1);
       if (isThere && command.unit === keeping.unit && command.origin !== "stale") chosen = null;
     },
     /** How much a service that has lost its disk still has to find: with no copy on the chosen machine it waits for its own. */
     saved: (): number => {
-      const counting = chosen ? all.slice(chosen.after).filter(({ on }) => on === chosen?.machine) : all;
+      const counting = chosen
+        ? all.slice(chosen.after).filter(({ on = "" }) => chosen?.machines.includes(on))
+        : all;
       if (chosen === null || (chosen && counting.length === 0)) return Number.POSITIVE_INFINITY;
       return Math.max(0, ...counting.map(({ written }) => written));
     },
