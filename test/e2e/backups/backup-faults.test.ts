@@ -73,14 +73,17 @@ test("a damaged repository: verify and restore say so, and nothing is lost", asy
   assert.is((await m1.exec("ls", "/var/lib/keep")).trim(), "big\nf");
 });
 
+/** restic writes a lock under a temporary name first. Such a file locks nothing, and is never removed. */
+const listLocks = "ls /srv/nas/locks/locks | grep -Ex '[0-9a-f]{64}'";
+
 /** Begins a run on m1 that stands still in its middle, with its lock in the repository. */
 async function beginAndHold(): Promise<void> {
   const begin = "systemctl start --no-block keep-backup.service";
-  const locked = 'until [ -n "$(ls /srv/nas/locks/locks)" ]; do sleep 0.02; done';
+  const locked = `until ${listLocks}; do sleep 0.02; done`;
   await m1.exec("sh", "-c", `${begin}; ${locked}; systemctl kill --signal=STOP keep-backup.service`);
   assert.is((await lockCount()) > 0, true);
 }
-const lockCount = async () => Number(await store.exec("sh", "-c", "ls /srv/nas/locks/locks | wc -l"));
+const lockCount = async () => Number(await store.exec("sh", "-c", `${listLocks} | wc -l`));
 const snapshotsOf = async () => JSON.parse(await expect("backup", "list", keep, "--json")).snapshots.length;
 
 test("locks of dead owners go without a human, on the same machine and on another; so do old snapshots", async () => {
