@@ -20,7 +20,12 @@ export const costlyFiles = inFolder(
   compat/commands/backup-rendering template/backup template/caddy-traffic features/artifacts/commands
   features/rollouts/unfinished-rollbacks features/apply/commands/admission core/raft/tls-transport
   core/leader/large-group runner/run features/apply/commands/renames features/apply/commands/apply
-  features/datasets/controller/slow-snapshots cli/roles released/members`,
+  features/datasets/controller/slow-snapshots cli/roles released/members daemon/incidents
+  features/readiness/controller features/datasets/routes/backup-into api/server/access
+  features/health/controller/idle-releases features/health/controller/ports features/rollouts/controller/rollouts
+  features/proxy/controller features/volumes/scripts/loop-create api/server/body api/server/roles
+  features/volumes/scripts/gluster template/render features/readiness/obstacles released/template-values
+  compat/commands/backup-upgrade`,
 );
 
 /** Likewise, but these only compute, so `just ci` can run them at a low priority beside the rigs. */
