@@ -45,6 +45,7 @@ export async function measureLeaderChanges(
   condition: string,
   /** The number of runs in which the leader keeps its power. */
   sparedRuns: number = cuts,
+  ttlMs: number = defaultLease.ttlMs,
 ): Promise<void> {
   for (const [name, { spared, lose }] of Object.entries(losses)) {
     const runs = spared ? sparedRuns : cuts;
@@ -72,7 +73,7 @@ export async function measureLeaderChanges(
         return machines.filter(({ status }) => status === "ready").length >= healthy.length;
       });
       ready?.push(performance.now() - startMs);
-      await sleep(defaultLease.ttlMs);
+      await sleep(ttlMs);
       fenced += fencings.filter((hasFenced) => hasFenced()).length;
       const least = Math.min(...first.map(({ leftMs }) => leftMs));
       say(

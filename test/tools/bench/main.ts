@@ -99,7 +99,7 @@ Runs benchmarks and prints their figures. Most need root.
   --record      regenerate the figures of docs/reference/benchmarks.md, or of its commands that contain a WORD
 For availability, blackouts and blackouts-lease:
   --release COMMIT  measure this commit instead of the working tree
-  --ttl S           replace the lease that init writes
+  --ttl S           replace the lease that init writes; also for scale, which otherwise has the short lease
   --round-trip MS   between two machines
   --blackout S      length of every blackout
   --loss S          length of the packet loss

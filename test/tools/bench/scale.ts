@@ -1,4 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { formatLease } from "../../../src/bootstrap/init/lease.ts";
+import { defaultLease } from "../../../src/core/lease/bound.ts";
+import { standardLease } from "../../../src/core/lease/tolerance.ts";
 import { cpuMsOfMachine } from "../rig/cgroup.ts";
 import { bootstrapCluster, type Cluster, membersOf } from "../rig/cluster.ts";
 import { initPid } from "../rig/power.ts";
@@ -42,14 +45,16 @@ export const scale: Bench = {
   measure: async (bed) => {
     const rig = await openRig({ name: "bench-scale", machines: bed.machines ?? MACHINES, say: bed.say });
     bed.report("idle CPU of a machine before bootstrap", "%", await cpuShares(rig.machines));
+    const { ttlS } = bed.scenario;
+    const lease = ttlS === undefined ? defaultLease : { ...standardLease, ttlMs: ttlS * 1000 };
     const startMs = performance.now();
-    const cluster = await bootstrapCluster(rig);
+    const cluster = await bootstrapCluster(rig, undefined, {}, formatLease(lease));
     await allReady(cluster);
     bed.report("bootstrap, until all machines are ready", "s", [(performance.now() - startMs) / 1000]);
     await cluster.expect("submit", writeUnit(cluster, "idle@.service", SERVICE));
     await cluster.expect("start", ...rig.machines.map(({ name }) => `idle@${name}.service`));
     await measureIdle(cluster, bed);
-    await measureLeaderChanges(cluster, bed, "", 1);
+    await measureLeaderChanges(cluster, bed, "", 1, lease.ttlMs);
     await rig.down();
   },
 };
