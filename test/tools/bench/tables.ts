@@ -184,7 +184,7 @@ export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
       highest(name),
     ]),
   ],
-  "bench scale": ({ median, lowest, highest }) => [
+  "bench scale --ttl 9 --runs 5": ({ median, lowest, highest }) => [
     HEADER,
     ["bootstrap", median("bootstrap, until all machines are ready")],
     ...["idle CPU of the leader", "idle CPU of a worker", "memory of the leader's flotillad"].map((name) => [
