@@ -14,7 +14,7 @@ export interface Formats {
  * - 6: earlier revisions of units, backup verification, reboot turns, and standby machines.
  * - 7 and later: see `introducedIn`.
  */
-export const formats: Formats = { min: 1, max: 14 };
+export const formats: Formats = { min: 1, max: 15 };
 
 /** The format that introduced each feature of the replicated state. A released format never gains a feature. */
 export const introducedIn = {
@@ -78,6 +78,7 @@ export const introducedIn = {
   "pinned-mounts": 14,
   "dated-silence": 14,
   "steady-runs": 14,
+  "endless-holds": 15,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */
