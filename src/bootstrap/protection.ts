@@ -1,5 +1,5 @@
 import type { Client } from "../api/client/client.ts";
-import { describeLostProtection } from "../features/readiness/commands.ts";
+import { describeLostProtection } from "../features/readiness/commands/ready.ts";
 import type { ReadyAnswer } from "../features/readiness/routes.ts";
 import { sleep } from "../util/clock.ts";
 import { describeError } from "../util/error.ts";

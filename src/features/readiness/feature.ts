@@ -14,7 +14,7 @@ export const readiness: Feature = {
       before: "status",
       summary: "check that every service would survive a machine failure",
       examples: ["", "m2", "--unit db.service --json"],
-      load: () => import("./commands.ts"),
+      load: () => import("./commands/ready.ts"),
     },
     {
       name: "why",
@@ -22,7 +22,7 @@ export const readiness: Feature = {
       before: "status",
       summary: "explain the state and placement of a unit",
       examples: ["db.service"],
-      load: () => import("./commands.ts"),
+      load: () => import("./commands/why.ts"),
     },
   ],
 };

@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { parseUnitWith } from "../../../src/core/unit/unit.ts";
 import { addressUnitsFor } from "../../../src/features/addresses/scripts.ts";
 import { instancesOf } from "../../../src/features/datasets/options/replica-set.ts";
-import { describeReady, lostIn } from "../../../src/features/readiness/commands.ts";
+import { describeReady, lostIn } from "../../../src/features/readiness/commands/ready.ts";
 import { inspectTargets } from "../../../src/features/readiness/controller/inspection.ts";
 import { readyAnswer } from "../../../src/features/readiness/routes.ts";
 import { renderArgument } from "../../../src/template/settings.ts";

@@ -1,7 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { unitsAnswer } from "../../../../src/api/contract/unit.ts";
-import { describeReady, explain } from "../../../../src/features/readiness/commands.ts";
+import { describeReady } from "../../../../src/features/readiness/commands/ready.ts";
+import { explain } from "../../../../src/features/readiness/commands/why.ts";
 import { readyAnswer, whyAnswer } from "../../../../src/features/readiness/routes.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import { served } from "../../../api/served.ts";

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { describeReady, lostIn } from "../../../../src/features/readiness/commands.ts";
+import { describeReady, lostIn } from "../../../../src/features/readiness/commands/ready.ts";
 import { readyAnswer } from "../../../../src/features/readiness/routes.ts";
 import { served } from "../../../api/served.ts";
 
