@@ -15,6 +15,7 @@ import { dryRunCluster } from "./dry-run.ts";
 import { awaitReady, enrolMachines } from "./enrolment.ts";
 import { refuseRemoved, retireMembers } from "./former-members.ts";
 import { prepareGuestAgents } from "./guest-agent.ts";
+import { judgeLease } from "./init/lease.ts";
 import { type Login, withLogins } from "./login.ts";
 import { memberFiles } from "./member-files.ts";
 import { assembleMembers } from "./membership.ts";
@@ -109,6 +110,9 @@ async function bringUp(
       return grantedQuorum(run, [...able.map(seen), ...foreign], names([...absent, ...failed]));
     };
     const quorum = quorumOf(membersAmong(admitted));
+    // A restored cluster has the lease of its snapshot.
+    const shortLease = quorum.kind === "found" && !run.restore && judgeLease(run.file.lease);
+    if (shortLease) run.report.warn("cluster", shortLease);
     const clientOfOutdated = (among: readonly Site[]): Client | undefined => {
       const [first, ...others] = among
         .filter(({ survey }) => survey.isActive && survey.release !== release.name)

@@ -14,7 +14,7 @@ import { pullPolicies, storageMethods } from "../features/containers/state.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { describeFault } from "../util/faults.ts";
 import { readSettings } from "../util/text-file.ts";
-import { parseToml } from "../util/toml.ts";
+import { parseWithLease } from "./init/lease.ts";
 import { lineOfKey } from "./toml-lines.ts";
 import { webhookSettings } from "./webhook-settings.ts";
 
@@ -270,7 +270,7 @@ export function readClusterFile(path: string): ClusterFile {
   let written: unknown;
   try {
     text = readSettings(path);
-    written = parseToml(text);
+    written = parseWithLease(text);
   } catch (cause) {
     if (cause instanceof FlotillaError) throw cause;
     throw new FlotillaError("cluster-file-unreadable", describeError(cause).trim(), { at: path });

@@ -1,3 +1,6 @@
+import { standardLease } from "../core/lease/tolerance.ts";
+import { leaseSettings } from "./init/lease.ts";
+
 /** A cluster.toml with every key, as `flotillactl bootstrap --example` prints it. */
 export const exampleClusterFile = `# Cluster file for \`flotillactl bootstrap cluster.toml\`. Commented-out keys show the default unless noted otherwise.
 # Relative paths are relative to this file.
@@ -28,6 +31,7 @@ name = "harbour"
 
 # "always": apply follows the moved tag of an image. "missing": it keeps the image until the name changes, or until apply --pull.
 # pull_policy = "always"
+${leaseSettings(standardLease).join("\n")}
 
 [ssh]
 # user = "root"               # any other user needs passwordless sudo (NOPASSWD in sudoers)
@@ -41,8 +45,7 @@ name = "harbour"
 # connections = 1000
 # http_port = 7402            # default: none
 
-# ttl_ms: how long an unreachable machine keeps running its exclusive units. grace_ms: how long they then have to stop.
-# init writes 9000 and 1500, which ride out a network failure of 5 s. The defaults fail over sooner, but suit only a quiet LAN.
+# This table overrides the lease above. A new cluster with neither gets the short lease shown here, and a warning.
 # [lease]
 # ttl_ms = 2400
 # grace_ms = 500

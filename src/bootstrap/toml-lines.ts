@@ -17,7 +17,9 @@ export function lineOfKey(text: string, path: readonly PropertyKey[]): number {
     else if (key === undefined) continue;
     const here = key === undefined ? table : [...table, ...partsOf(key)];
     const isAbove = here.every((part, depth) => part === wanted[depth]);
-    if (isAbove && here.length > best.depth) best = { line: at + 1, depth: here.length };
+    // A key of the lease may be repeated.
+    if (isAbove && (here.length > best.depth || here.length === wanted.length))
+      best = { line: at + 1, depth: here.length };
   }
   return best.line;
 }

@@ -12,9 +12,11 @@ import {
   readDevice,
 } from "../../src/bootstrap/cluster-file.ts";
 import { exampleClusterFile } from "../../src/bootstrap/example.ts";
+import { judgeLease, leaseSettings, parseWithLease } from "../../src/bootstrap/init/lease.ts";
+import { standardLease } from "../../src/core/lease/tolerance.ts";
 import { describeError } from "../../src/util/error.ts";
 
-const read = (text: string) => parseClusterFile(parse(text), "cluster.toml");
+const read = (text: string) => parseClusterFile(parseWithLease(text), "cluster.toml");
 const fault = (text: string): string => {
   try {
     read(text);
@@ -90,6 +92,37 @@ test("the example is accepted", () => {
     machines.map(({ name, isMember }) => `${name} ${isMember}`),
     ["m1 true", "m2 true", "m3 true", "worker.example.org false"],
   );
+});
+
+test("the example sets the lease of init, and a file without one gets a warning", () => {
+  const { lease } = read(exampleClusterFile);
+  assert.equal(lease, { ttlMs: standardLease.ttlMs, graceMs: standardLease.graceMs });
+  assert.is(judgeLease(lease), undefined);
+  assert.is(judgeLease({ ttlMs: 2400 }), undefined);
+  assert.match(judgeLease(read(`name = "h"\nlease.grace_ms = 900\n${one}`).lease).message, "short lease");
+});
+
+test("a lease that a script adds to a generated file overrides the generated one", () => {
+  const fromInit = `name = "h"\n${leaseSettings(standardLease).join("\n")}\n[ssh]\n${one}`;
+  for (const file of [fromInit, fromInit.replaceAll("\n", "\r\n"), exampleClusterFile]) {
+    for (const text of [
+      `${file}[lease]\nttl_ms = 5000\n`,
+      `${file.replace(/^#.*/gm, "")} [ lease ] # ours\nttl_ms = 5000\n`,
+      `lease.ttl_ms = 5000\n${file}`,
+      `lease = { ttl_ms = 5000 }\n${file}`,
+      file.replace("[ssh]", "lease.ttl_ms = 5000\n[ssh]"),
+      file.replace("[ssh]", "[lease]\nttl_ms = 5000\n[ssh]"),
+      file.replace("ttl_ms = 9000", "ttl_ms = 5000"),
+    ])
+      assert.equal(read(text).lease, { ttlMs: 5000, graceMs: 1500 }, text);
+    const delayed = read(`${file}[lease]\nfailover_delay = "5s"\n`);
+    assert.equal(delayed.lease, { ttlMs: 9000, graceMs: 1500, failoverDelayMs: 5000 });
+    assert.match(fault(`${file}[lease]\n[lease]\n`), "redefine");
+    assert.match(fault(`lease = 5\n${file}`), "lease");
+    assert.match(fault(`${file}lease.ttl_ms = 1\n[lease]\n`), 'unknown key "lease"');
+  }
+  const wrong = `${fromInit}[lease]\nttl_ms = "x"`;
+  assert.throws(() => parseClusterFile(parseWithLease(wrong), "f", wrong), /line 13: lease.ttl_ms/);
 });
 
 test("with every key of the example switched on it is accepted, but for the sample key", () => {

@@ -5,6 +5,8 @@ import {
   TOLERATED_BLACKOUT_MS,
   TOLERATED_ROUND_TRIP_MS,
 } from "../../core/lease/tolerance.ts";
+import { parseToml } from "../../util/toml.ts";
+import type { MachineProblem } from "../verdict.ts";
 
 /** The lines of cluster.toml that set a lease. They belong before the first table. */
 export const formatLease = ({ ttlMs, graceMs }: LeaseParameters = standardLease): string =>
@@ -17,6 +19,37 @@ export const leaseSettings = (lease: LeaseParameters): string[] => [
   "# The price: a failure of little more than a second then stops services, and can reboot a busy machine.",
   formatLease(lease).trimEnd(),
 ];
+
+/** The keys that `leaseSettings` writes, which follow its comment. */
+const generatedKeys = /(?<=busy machine\.\r?\n)lease\.ttl_ms\b.*\r?\nlease\.grace_ms\b.*/g;
+const dottedKeys = /^lease\..*/gm;
+const leaseTable = /^[ \t]*\[[ \t]*lease[ \t]*\]/m;
+
+/**
+ * Parses a cluster file. Scripts from before `init` wrote a lease add their own to its file. TOML forbids the repetition, so the
+ * generated keys are parsed separately, and the others override them. Throws a TomlError.
+ */
+export function parseWithLease(text: string): Record<string, unknown> {
+  const [top = ""] = text.split(/^[ \t]*\[/m);
+  const generated = leaseTable.test(text) ? dottedKeys : generatedKeys;
+  // Both parts keep their line numbers, for error messages.
+  const lines = text.split("\n");
+  const others = top.replace(generated, (keys) => keys.replace(/.+/g, "")) + text.slice(top.length);
+  const removed = others.split("\n").map((line, index) => (line === lines[index] ? "" : lines[index]));
+  const { lease: defaults } = parseToml(removed.join("\n"));
+  const file = parseToml(others);
+  const { lease = {} } = file;
+  return defaults && typeof lease === "object" ? { ...file, lease: { ...defaults, ...lease } } : file;
+}
+
+/** Warns of a new cluster that gets the short lease only because its file names none. */
+export function judgeLease({ ttlMs }: { readonly ttlMs: number | undefined }): MachineProblem | undefined {
+  if (ttlMs !== undefined) return undefined;
+  return {
+    message: `lease.ttl_ms is not set, so the cluster gets the short lease of ${defaultLease.ttlMs / 1000} s: a network failure of little more than a second stops stateful services, and can reboot a busy machine`,
+    hint: `unless the machines share a quiet LAN, set lease.ttl_ms = ${standardLease.ttlMs} and lease.grace_ms = ${standardLease.graceMs} at the top of cluster.toml, and run bootstrap again`,
+  };
+}
 
 export function explainLease({ ttlMs }: LeaseParameters, roundTripMs: number | null): string {
   const distance =

@@ -25,6 +25,7 @@ test.after(() => rmSync(directory, { recursive: true }));
 interface Outcome {
   readonly changes: readonly { readonly about: string; readonly what: string }[];
   readonly failures: readonly { readonly about: string; readonly message: string }[];
+  readonly warnings: Outcome["failures"];
   readonly machines: readonly MachineView[] | null;
 }
 
@@ -68,6 +69,7 @@ test("a dry run on blank machines says what it would do, and does nothing", asyn
   assert.equal(failed(outcome), []);
   assert.ok(inWords(outcome).includes("m1: create the cluster with this machine as its first member"));
   assert.ok(inWords(outcome).includes("m4: enroll the machine (new machine)"));
+  assert.match(JSON.stringify(outcome.warnings), "the cluster gets the short lease");
   assert.not(existsSync(stateDirectory));
   assert.is(await m1.exec("sh", "-c", "ls /opt /etc/flotilla 2>/dev/null; true"), "/opt:\n");
 });
