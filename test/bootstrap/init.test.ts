@@ -9,6 +9,7 @@ import { parseClusterFile } from "../../src/bootstrap/cluster-file.ts";
 import {
   composeApplication,
   exampleApplication,
+  filesFor,
   packagesOn,
   warningsOn,
 } from "../../src/bootstrap/init/application.ts";
@@ -22,11 +23,12 @@ import {
 import { createFiles, excludeFromImages, findComposeFiles } from "../../src/bootstrap/init/files.ts";
 import { inspectForDraft } from "../../src/bootstrap/init/inspect.ts";
 import { choosePool } from "../../src/bootstrap/init/pool.ts";
+import { dnsRecords, explainRecords, planProxy } from "../../src/bootstrap/init/proxy.ts";
 import { explainSync, syncObstacles, withSync } from "../../src/bootstrap/init/sync.ts";
 import { createReport, type Run } from "../../src/bootstrap/run.ts";
 import { openStateDirectory } from "../../src/bootstrap/state-dir.ts";
 import type { GlobalOptions } from "../../src/cli/arguments/global-options.ts";
-import { runInit } from "../../src/cli/machines/init-run.ts";
+import { chooseApplication, runInit } from "../../src/cli/machines/init-run.ts";
 import { leaseForRoundTrip } from "../../src/core/lease/tolerance.ts";
 import { systemClock } from "../../src/util/clock.ts";
 import { describeError, FlotillaError } from "../../src/util/error.ts";
@@ -272,6 +274,71 @@ test("Compose files count one level down, unless the directory has its own", () 
   assert.equal(findComposeFiles(directory), ["shop/compose.yaml", "wiki/docker-compose.yml"]);
   writeFileSync(join(directory, "compose.yaml"), "");
   assert.equal(findComposeFiles(directory), ["compose.yaml"]);
+});
+
+/** What init chooses in a directory with these files. */
+function choiceFor(files: Readonly<Record<string, string>>) {
+  const before = process.cwd();
+  process.chdir(newDirectory());
+  try {
+    createFiles(
+      ".",
+      Object.entries(files).map(([path, text]) => ({ path, text })),
+    );
+    const proxy = planProxy(".", findComposeFiles("."));
+    const { files: created, packages, directories } = chooseApplication(findComposeFiles("."), proxy, false);
+    return { ...proxy, directories, created: created.map(({ path }) => path), packages: packages["apt-get"] };
+  } finally {
+    process.chdir(before);
+  }
+}
+
+const plainProject = "services:\n  web:\n    image: nginx\n";
+
+test("a project with routes gets a proxy, unless there is one", () => {
+  const project = {
+    "compose.yaml": `${plainProject}    x-flotilla: { routes: [$SITE, $SITE/api, "http://b.test"], port: 80 }\n`,
+    ".env": "SITE=A.test\n",
+  };
+  const { hosts, created, packages } = choiceFor(project);
+  assert.equal([hosts, created, packages.at(-1)], [["a.test", "b.test"], ["flotilla.toml"], "caddy"]);
+  const own = choiceFor({ ...project, "proxy/flotilla.toml": '[[render]]\ntemplate = "caddy.service"\n' });
+  assert.equal([own.created, own.notes], [[], []]);
+  const taken = choiceFor({ ...project, "flotilla.toml": "" });
+  assert.equal([taken.created, taken.notes.length], [[], 1]);
+  for (const text of [plainProject, "services: [", ""])
+    assert.not.ok(choiceFor({ "compose.yaml": text }).packages.includes("caddy"));
+});
+
+test("beside a project in a subdirectory, the example is written if its name is free", () => {
+  const { created, packages, directories } = choiceFor({ "shop/compose.yaml": plainProject });
+  assert.equal([created.at(-1), directories], ["app/store.service", ["shop"]]);
+  assert.ok(packages.includes("redis-server") && packages.includes("podman"));
+  assert.equal(choiceFor({ "app/compose.yaml": plainProject }).created, []);
+});
+
+test("DNS records have the addresses that visitors can reach", () => {
+  const printed = (host: string, ...lines: string[]) =>
+    explainRecords(dnsRecords(["a.test", "192.0.2.9"], machinesOf(1, host, ...lines))).slice(2);
+  assert.equal(printed("192.0.2.#", "reached-at 10.0.0.#"), ["  a.test. 60 IN A 192.0.2.1"]);
+  assert.equal(printed("10.0.0.#", "address 192.0.2.#/24 eth0", "address 2001:db8::#/64 eth0"), [
+    "  a.test. 60 IN A 192.0.2.1",
+    "  a.test. 60 IN AAAA 2001:db8::1",
+  ]);
+  assert.match(printed("box", "reached-at 10.0.0.#").join(), /A 10.0.0.1,.*cannot reach private/);
+});
+
+test("Alma and Rocky get packages that they have", () => {
+  const [nine, ten] = ["rocky 9.4", "almalinux 10.0"].map((system) =>
+    parseDescription(`package-manager dnf\nsystem ${system}`),
+  );
+  const example = exampleApplication();
+  assert.equal([packagesOn(example, nine)[0], packagesOn(example, ten)[0]], ["redis", "valkey"]);
+  assert.match(
+    filesFor(example, [nine, ten]).at(-1).text,
+    "$$(command -v redis-server || echo valkey-server) -",
+  );
+  assert.not.ok(packagesOn(composeApplication, nine).includes("catatonit"));
 });
 
 test("the lease grows with a round trip beyond 200 ms", () => {

@@ -1,9 +1,9 @@
 import { randomBytes } from "node:crypto";
+import { privateNetworks } from "../../util/networks.ts";
 import { judgePodman } from "../podman.ts";
 import { epelHint } from "../restic.ts";
 import type { MachineProblem } from "../verdict.ts";
 import type { Description } from "./description.ts";
-import { privateNetworks } from "./draft.ts";
 import type { NewFile } from "./files.ts";
 
 /** The first application of a cluster. */
@@ -69,13 +69,14 @@ export const exampleApplication = (isSync = false): Application => ({
   problemsOn: () => [],
 });
 
-const containerPackages = ["podman", "aardvark-dns", "nftables", "catatonit", "restic"];
+const containerPackages = ["podman", "aardvark-dns", "nftables", "restic"];
 
 /** The Compose project in the current directory. */
 export const composeApplication: Application = {
   directories: ["."],
   files: [],
-  packages: { "apt-get": containerPackages, dnf: containerPackages },
+  // Release 9 of Alma and Rocky has catatonit only in a repository that is disabled.
+  packages: { "apt-get": [...containerPackages, "catatonit"], dnf: containerPackages },
   problemsOn: (machine) => [
     ...[judgePodman(podmanOn(machine) ?? "", machine.system) ?? []].flat(),
     ...(machine.runsDocker ? [docker] : []),
@@ -96,8 +97,37 @@ const docker: MachineProblem = {
   hint: "docs/guides/compose.md shows how to take over a project's data from Docker, and how to disable Docker",
 };
 
+export const extend = (
+  application: Application,
+  files: Application["files"],
+  packages: Application["packages"],
+): Application => ({
+  ...application,
+  files: [...application.files, ...files],
+  packages: Object.fromEntries(
+    Object.entries(application.packages).map(([manager, names]) => [
+      manager,
+      [...new Set([...names, ...(packages[manager] ?? [])])],
+    ]),
+  ),
+});
+
+/** The major release of Red Hat Enterprise Linux or of a rebuild, and otherwise 0. */
+const enterpriseRelease = ({ system }: Description): number =>
+  Number(/^(?:rhel|centos|rocky|almalinux|ol) (\d+)/.exec(system)?.[1] ?? 0);
+
+const hasOnlyValkey = (machine: Description): boolean => enterpriseRelease(machine) >= 10;
+
+export function filesFor({ files }: Application, machines: readonly Description[]): readonly NewFile[] {
+  if (!machines.some(hasOnlyValkey)) return files;
+  const either = "exec $$(command -v redis-server || echo valkey-server)";
+  return files.map((file) => ({ ...file, text: file.text.replace("exec redis-server", () => either) }));
+}
+
 export function packagesOn({ packages }: Application, machine: Description): readonly string[] {
-  const listed = packages[machine.packageManager ?? ""] ?? [];
+  const listed = (packages[machine.packageManager ?? ""] ?? []).map((name) =>
+    name === "redis" && hasOnlyValkey(machine) ? "valkey" : name,
+  );
   // The package of Podman 4 does not depend on these, but its networks need them.
   return listed.includes("podman") && podmanOn(machine)?.startsWith("4.")
     ? [...listed, "netavark", "iptables"]
@@ -113,7 +143,7 @@ export function warningsOn(application: Application, machine: Description): Mach
   const epel: MachineProblem = { message: `${machine.system} does not include restic`, hint: epelHint };
   return [
     ...(machine.packageManager === undefined ? [manual] : []),
-    ...(/^(rhel|centos|rocky|almalinux|ol) /.test(machine.system) ? [epel] : []),
+    ...(enterpriseRelease(machine) > 0 ? [epel] : []),
     ...application.problemsOn(machine),
   ];
 }

@@ -2,6 +2,7 @@ import { isIP } from "node:net";
 import type { LeaseParameters } from "../../core/lease/bound.ts";
 import { standardLease } from "../../core/lease/tolerance.ts";
 import { FlotillaError } from "../../util/error.ts";
+import { isPublicAddress } from "../../util/networks.ts";
 import { contains } from "../firewall.ts";
 import type { Login } from "../login.ts";
 import type { Description } from "./description.ts";
@@ -53,9 +54,6 @@ function chooseNames(machines: readonly FoundMachine[]): string[] {
   return names.every(isUsable) && isDistinct(names) ? names : names.map((_, index) => `m${index + 1}`);
 }
 
-export const privateNetworks = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"];
-const isPrivate = (address: string): boolean => privateNetworks.some((network) => contains(network, address));
-
 /**
  * The addresses at which the machines reach each other. The cluster stays off the public network if it can, so a second network that
  * all machines share is preferred to the public addresses at which the operator reached them.
@@ -67,7 +65,7 @@ function chooseAddresses(machines: readonly FoundMachine[]): string[] {
   const reached = machines.map(({ reachedAt = "" }) =>
     isIP(reachedAt) === 0 || /^(127\.|::1$|fe80:)/.test(reachedAt) ? undefined : reachedAt,
   );
-  if (isUsable(reached) && reached.every(isPrivate)) return reached;
+  if (isUsable(reached) && !reached.some(isPublicAddress)) return reached;
   const inner = machines.map(({ addresses }) => addresses.filter(({ hasDefaultRoute }) => !hasDefaultRoute));
   const shared = (inner[0] ?? []).map(({ network }) =>
     inner.map((own) => own.find(({ address }) => contains(network, address))?.address),

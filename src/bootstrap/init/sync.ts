@@ -1,7 +1,7 @@
 import { formatSize } from "../../core/unit/values.ts";
 import { DEFAULT_VOLUME_BYTES } from "../../features/datasets/options/data.ts";
 import type { MachineProblem } from "../verdict.ts";
-import type { Application } from "./application.ts";
+import { type Application, extend } from "./application.ts";
 import type { Description } from "./description.ts";
 import type { DraftMachine } from "./draft.ts";
 
@@ -44,10 +44,7 @@ const noWireGuard: MachineProblem = {
 };
 
 export const withSync = (application: Application): Application => ({
-  ...application,
-  packages: Object.fromEntries(
-    Object.entries(application.packages).map(([manager, names]) => [manager, [...names, ...syncPackages]]),
-  ),
+  ...extend(application, [], { "apt-get": syncPackages, dnf: syncPackages }),
   problemsOn: (machine) => [
     ...application.problemsOn(machine),
     ...(machine.absentModules.includes("wireguard") ? [noWireGuard] : []),

@@ -5,6 +5,8 @@ import {
   type Application,
   composeApplication,
   exampleApplication,
+  extend,
+  filesFor,
   packagesOn,
 } from "../../bootstrap/init/application.ts";
 import { clusterNameOf, type DraftMachine, formatClusterFile } from "../../bootstrap/init/draft.ts";
@@ -12,6 +14,7 @@ import { createFiles, excludeFromImages, findComposeFiles, isTaken } from "../..
 import { inspectForDraft } from "../../bootstrap/init/inspect.ts";
 import { explainLease } from "../../bootstrap/init/lease.ts";
 import { choosePool, explainPool } from "../../bootstrap/init/pool.ts";
+import { dnsRecords, explainRecords, type ProxyPlan, planProxy } from "../../bootstrap/init/proxy.ts";
 import { explainSync, syncObstacles, withSync } from "../../bootstrap/init/sync.ts";
 import { isFromKeyFile } from "../../bootstrap/login.ts";
 import { defaultStateDirectory, openStateDirectory } from "../../bootstrap/state-dir.ts";
@@ -135,6 +138,11 @@ const viewMachine = ({ name, address, isMember, system }: DraftMachine) => ({
   system,
 });
 
+const cannotUse = (machines: readonly string[]): FlotillaError =>
+  new FlotillaError("init-failed", `cannot use ${[...new Set(machines)].join(", ")}`, {
+    hint: "nothing was written; correct the errors above, and run the command again",
+  });
+
 /** @throws FlotillaError `init-failed` */
 function refuseObstacles(obstacles: readonly string[]): void {
   if (obstacles.length > 0)
@@ -144,15 +152,24 @@ function refuseObstacles(obstacles: readonly string[]): void {
 }
 
 /** @throws FlotillaError `file-exists` */
-function chooseApplication(composeFiles: readonly string[], isSync: boolean): Application {
-  const isExample = composeFiles.length === 0;
-  const plain = isExample
-    ? exampleApplication(isSync)
-    : { ...composeApplication, directories: composeFiles.map(dirname) };
-  if (isExample)
-    for (const directory of plain.directories)
+export function chooseApplication(
+  composeFiles: readonly string[],
+  proxy: ProxyPlan,
+  isSync: boolean,
+): Application {
+  const example = exampleApplication(isSync);
+  if (composeFiles.length === 0) {
+    for (const directory of example.directories)
       refuseExisting(directory, "run flotillactl init in an empty directory");
-  return isSync ? withSync(plain) : plain;
+    return isSync ? withSync(example) : example;
+  }
+  let application: Application = { ...composeApplication, directories: composeFiles.map(dirname) };
+  // Scripts for 0.8.0, which did not look into subdirectories, go on to apply the example.
+  if (!application.directories.includes(".") && !example.directories.some(isTaken))
+    application = extend(application, example.files, example.packages);
+  if (proxy.hosts.length > 0)
+    application = extend(application, proxy.files, { "apt-get": ["caddy"], dnf: ["caddy"] });
+  return isSync ? withSync(application) : application;
 }
 
 /** Inspects the machines, and writes cluster.toml and an application into the current directory. */
@@ -169,7 +186,8 @@ export async function runInit(
   );
   const composeFiles = findComposeFiles(".");
   const isSync = options.storage === "sync";
-  const application = chooseApplication(composeFiles, isSync);
+  const proxy = planProxy(".", composeFiles);
+  const application = chooseApplication(composeFiles, proxy, isSync);
 
   const statePath = defaultStateDirectory(clusterFileName, file);
   // The host keys go into the cluster file, so the state directory is not written.
@@ -189,13 +207,7 @@ export async function runInit(
   if (found === undefined) {
     if (options.json)
       printJson({ name: file.name, machines: [], created: [], extended: [], next: [], warnings, failures });
-    throw new FlotillaError(
-      "init-failed",
-      `cannot use ${[...new Set(failures.map(({ about }) => about))].join(", ")}`,
-      {
-        hint: "nothing was written; correct the errors above, and run the command again",
-      },
-    );
+    throw cannotUse(failures.map(({ about }) => about));
   }
 
   const { machines, roundTripMs } = found;
@@ -221,7 +233,7 @@ export async function runInit(
   // A build that copies the whole directory would otherwise put the cluster's CA into an image.
   const isBuilt = composeFiles.some((path) => /\bbuild["']?\s*:/.test(readSettings(path)));
   const extended = isBuilt ? excludeFromImages(".", [clusterFileName, basename(statePath)]) : [];
-  const files = [{ path: clusterFileName, text }, ...application.files];
+  const files = [{ path: clusterFileName, text }, ...filesFor(application, machines)];
   createFiles(".", files);
 
   const created = files.map(({ path }) => path);
@@ -232,6 +244,7 @@ export async function runInit(
     pool,
     sync: { isChosen: isSync, obstacles },
     lease: { ttlMs: lease.ttlMs, graceMs: lease.graceMs, roundTripMs },
+    dns: dnsRecords(proxy.hosts, machines),
     created,
     extended,
     next,
@@ -251,6 +264,8 @@ export async function runInit(
     ...(machines.length < 3
       ? ["Failover needs three members; docs/guides/install.md shows how to add them later"]
       : []),
+    ...proxy.notes,
+    ...explainRecords(result.dns),
     "",
     "Next, run:",
     ...next.map((command) => `  ${command}`),
