@@ -63,19 +63,19 @@ const documentsIn = (text: string): unknown[] => text.split(/^(?=[{[])/m).map((o
 
 const tables = [
   ...["list-machines", "list-units", "list-unit-files", "list-volumes", "data list", "token list", "ps"],
-  ...["list-units shop", "list-unit-files edge", "history shop", "history --contents shop", "ps shop"],
-  "logs --tail 100 shop",
+  ...["list-units photos", "list-unit-files tally", "history photos", "history --contents photos", "ps photos"],
+  "logs --tail 100 photos",
 ];
 const withoutJson = [
-  ...["list-units shop.service --no-legend --fields active", "cat shop", "status shop", "status diary"],
+  ...["list-units photos.service --no-legend --fields active", "cat photos", "status photos", "status diary"],
   ...["list-units absent", "status absent"],
 ];
 /** Their sentences may change. */
 const reports = [
   "cluster status --check",
   "ready",
-  "why shop",
-  "why tight",
+  "why photos",
+  "why crashy",
   "events",
   "lease",
   "member list",
@@ -99,7 +99,7 @@ for (const line of [...tables, ...reports])
   });
 
 test("a project has one state and one machine, as in 0.7.0", async () => {
-  const [, now] = await runBoth("list-units shop --no-legend --fields active,machine-name");
+  const [, now] = await runBoth("list-units photos --no-legend --fields active,machine-name");
   assert.match(now, /^active\s+m\d\n$/);
 });
 

@@ -101,6 +101,7 @@ const withoutSeen = (rows: readonly object[]) =>
 const changedLater = {
   ece27a8: /^\/(machines\/\d\/(status|suspected|granted)|backups\/5\/1\/isLate)/,
   "91beda8": /^\/(machines\/\d\/granted|backups\/\d\/1\/(at|isLate)):/,
+  ed57340: /^\/(machines\/\d\/granted|backups\/\d\/1\/at):/,
 };
 
 async function expectWhole({ commit, listed, text, state }: Release, member: Member): Promise<void> {

@@ -15,13 +15,15 @@ export const first = recorded("e39e1f7", "0.1.0", "91eea4dd-5c25-4664-967c-0be44
 export const release050 = recorded("f9b7bc8", "0.5.0", "c8603617-2c6d-4820-85aa-0d35d2cc15c7", 276, 13);
 export const release060 = recorded("7967a7f", "0.6.0", "cff8b9dd-0304-4cba-a047-4e44c37f97ec", 576, 22);
 export const release070 = recorded("ece27a8", "0.7.0", "593c2414-5c00-4e41-a941-19ef50b7fc46", 732, 58);
-export const latest = recorded("91beda8", "0.8.0", "8ce01e4f-3b5c-4973-be49-25445335aac7", 484, 21);
+const release080 = recorded("91beda8", "0.8.0", "8ce01e4f-3b5c-4973-be49-25445335aac7", 484, 21);
+export const latest = recorded("ed57340", "0.9.0", "39888ad8-d303-4a68-84a5-7bf748ece676", 522, 6);
 export const releases = [
   first,
   recorded("1601904", "0.1.0", "df83e80d-4d04-43a9-b080-ef1ba00ba39c", 172, 2),
   release050,
   release060,
   release070,
+  release080,
   latest,
 ];
 

@@ -59,6 +59,8 @@ for (const { commit, path, state } of [...clusters, scripted080])
       rollouts: __,
       repairs: _repairs,
       downSince: _downSince,
+      incidents: _incidents,
+      applies: _applies,
       lastAlertId: _lastAlertId,
       volumes: attached = [],
       replicaSets = [],
@@ -71,6 +73,8 @@ for (const { commit, path, state } of [...clusters, scripted080])
     assert.equal(now.rollouts, [], "nor does a rollout");
     assert.equal(now.repairs, [], "nor does a repair");
     assert.equal(now.downSince, [], "nor does an outage");
+    assert.equal(now.incidents, [], "nor does an incident");
+    assert.equal(now.applies, [], "nor does an apply");
     assert.is(now.lastAlertId, null, "the new log numbers its events from 1");
     // The old cluster attached these volumes, so the new one must take them over.
     const foreign = attached.map(([name, { steps: _, ...volume }]) => [name, { ...volume, isOurs: false }]);
