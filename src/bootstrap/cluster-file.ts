@@ -141,6 +141,11 @@ const listed = z
     address,
     /** Where the operator reaches it, if not at `address`. */
     public_address: address.optional(),
+    /** The `Host` of ~/.ssh/config whose keys and proxy the operator's login uses. */
+    ssh_host: z
+      .string()
+      .regex(/^[^\s@-][^\s@]*$/, "must be a Host of ~/.ssh/config")
+      .optional(),
     /** For messages. A member's Raft id and certificate contain it. */
     name: memberName.optional(),
     port: port.optional(),
@@ -158,8 +163,9 @@ const listed = z
     /** Replaces the pool of all machines. */
     pool: poolSettings.optional(),
   })
-  .transform(({ member, host_key, clock_ppm, public_address, ...machine }) => ({
+  .transform(({ member, host_key, clock_ppm, public_address, ssh_host, ...machine }) => ({
     ...machine,
+    ...(ssh_host !== undefined && { sshHost: ssh_host }),
     ...(public_address !== undefined &&
       public_address !== machine.address && { publicAddress: public_address }),
     name: machine.name ?? nameOfAddress(machine.address),

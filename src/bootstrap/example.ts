@@ -36,7 +36,7 @@ ${leaseSettings(standardLease).join("\n")}
 [ssh]
 # user = "root"               # any other user needs passwordless sudo (NOPASSWD in sudoers)
 # port = 22
-# identity = "~/.ssh/id_ed25519"    # default: the SSH agent, then ~/.ssh/id_ed25519, id_ecdsa, id_rsa
+# identity = "~/.ssh/id_ed25519"    # default: the keys that your ssh uses
 # jump = "ops@gate.example.org:22"  # reach the machines through this host, which may be a Host of ~/.ssh/config; default: none
 
 # API limits per member. http_port also serves plain HTTP on 127.0.0.1, where requests without a token are read-only.
@@ -72,6 +72,7 @@ member = true
 [[machine]]
 address = "192.0.2.12"        # where the other machines reach it
 # public_address = "m2.example.org"    # where you reach its sshd and API; default: the address
+# ssh_host = "m2"             # the Host of ~/.ssh/config with your keys for it; default: the address at which you reach it
 name = "m2"
 member = true
 
