@@ -53,7 +53,7 @@ export interface Host {
   warn(message: string): void;
 }
 
-const REFERENCE = "docs/reference/template-language.md lists what is available";
+const REFERENCE = "docs/guides/templates.md lists what is available";
 const inside = (parent: Scope): Scope => ({ names: new Map(), parent });
 
 function range(...args: unknown[]): number[] {
