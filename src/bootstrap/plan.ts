@@ -48,6 +48,9 @@ export function planMachines(
       if (survey.release !== release) {
         const instead = survey.release === undefined ? "" : `, replacing ${survey.release}`;
         steps.push({ kind: "install", on, release, what: `install Flotilla ${release}${instead}` });
+      } else if (survey.isDamaged || (node && !node.replaces)) {
+        // The commands name their Node, so a lost one damages them too.
+        steps.push({ kind: "install", on, release, what: `repair the installation of Flotilla ${release}` });
       }
       const paths = files
         .filter(({ path, text }) => survey.hashes.get(path) !== hashOfText(text))

@@ -63,17 +63,16 @@ function findRoot(): string {
   });
 }
 
+/** damage.sh computes the same hash of an installed release, which thus shows any damage by differing from its name. */
 function hashOf(root: string, parts: readonly string[]): string {
-  const hash = createHash("sha256");
+  const sha256 = (content: Buffer | string): string => createHash("sha256").update(content).digest("hex");
   const below = (part: string) =>
     readdirSync(join(root, part), { recursive: true, encoding: "utf8" }).map((file) => `${part}/${file}`);
   const isFile = (path: string) => statSync(join(root, path)).isFile();
-  for (const file of parts
+  const lines = parts
     .flatMap((part) => (isFile(part) ? [part] : below(part)))
     .filter(isFile)
-    .sort()) {
-    const content = readFileSync(join(root, file));
-    hash.update(`${file}\0${content.length}\0`).update(content);
-  }
-  return hash.digest("hex").slice(0, hashDigits);
+    // sha256sum escapes backslashes, so both sides leave them out.
+    .map((file) => `${sha256(readFileSync(join(root, file)))}  ./${file.replaceAll("\\", "")}\n`);
+  return sha256(lines.sort().join("")).slice(0, hashDigits);
 }

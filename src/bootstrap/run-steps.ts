@@ -171,7 +171,7 @@ export async function changeOver(
   connection: Connection,
   { release = "", files, takesSshKey }: Changeover,
 ): Promise<void> {
-  const keep = `umask 077; rm -rf ${aside} ${aside}.new; mkdir -p ${aside}.new; readlink ${releases}/current >${aside}.new/release
+  const keep = `umask 077; rm -rf ${aside} ${aside}.new; mkdir -p ${aside}.new; readlink ${releases}/current >${aside}.new/release || :
 cd /; for f; do [ ! -e "$f" ] || cp -p --parents ".$f" ${aside}.new; done; durable_rename ${aside}.new ${aside}`;
   await runStep(connection, keep, [sshKeyFile, ...files.map(({ path }) => path)]);
   await sudoFiles(connection).write(files);

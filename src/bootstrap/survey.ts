@@ -34,16 +34,18 @@ export const isBlank = ({ identity, hashes }: Pick<Survey, "identity" | "hashes"
  * Lists what earlier runs of bootstrap left on a machine. It runs as root, and changes nothing. Each line is "KEY VALUE". A line is
  * missing if the thing does not exist.
  */
-const surveyScript = shellScript("bootstrap/scripts/survey.sh", {
-  FIND_PREFIX: findPrefix,
-  OWN_NODE: ownNodeIn("$prefix"),
-  DATA_DIRECTORY: dataDirectory,
-  RELEASES: releases,
-  SSH_KEY_FILE: sshKeyFile,
-  UNIT_FILE: unitFile,
-  CONFIGURATION: configuration,
-  LOCAL_SOCKET,
-}).trimEnd();
+const surveyScript =
+  shellScript("bootstrap/scripts/damage.sh") +
+  shellScript("bootstrap/scripts/survey.sh", {
+    FIND_PREFIX: findPrefix,
+    OWN_NODE: ownNodeIn("$prefix"),
+    DATA_DIRECTORY: dataDirectory,
+    RELEASES: releases,
+    SSH_KEY_FILE: sshKeyFile,
+    UNIT_FILE: unitFile,
+    CONFIGURATION: configuration,
+    LOCAL_SOCKET,
+  }).trimEnd();
 
 const identitySchema = z.object({ cluster: z.string(), id: z.string() });
 const authorizedKeysBytesMax = 2 ** 20;
@@ -108,6 +110,8 @@ export function parseSurvey(
     logBytes: Number(facts.get("log-bytes") ?? 0),
     /** The release that flotillad starts with. */
     release: facts.get("release"),
+    /** A file of that release, or a command, is missing or changed. Earlier releases have another hash, and always look so. */
+    isDamaged: facts.has("damaged"),
     /** Public key of the member's own SSH key: `ssh-ed25519 AAAA...`. */
     sshKey: facts.get("ssh-key"),
     /** The key for after its next restart, and the former key. */

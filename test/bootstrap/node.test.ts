@@ -134,7 +134,7 @@ testUnless(process.platform === "linux" ? undefined : "a member's scripts need L
     await install(bad, good);
     assert.is(await install(bad).catch(({ code }) => code), "node-unfit");
     assert.is(readFileSync(ownNodeIn(prefix), "utf8"), "#!/bin/sh\ntrue\n");
-    assert.equal(readdirSync(`${prefix}/libexec/flotilla`), ["node"]);
+    assert.equal(readdirSync(`${prefix}/libexec/flotilla`), ["node", "node.sha256"]);
   },
 );
 

@@ -8,3 +8,4 @@ gunzip >"$1.new"
 chmod 755 "$1.new"
 "$1.new" --version >/dev/null
 durable_rename "$1.new" "$1"
+durable_write "$1.sha256" echo "$2"

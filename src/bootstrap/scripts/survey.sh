@@ -5,12 +5,12 @@ say node "$(command -v node)"
 @FIND_PREFIX@
 say prefix $prefix
 say platform "$(uname -sm)"
-say own-node "$(@OWN_NODE@ --version 2>/dev/null)"
+is_node_intact @OWN_NODE@ && say own-node "$(@OWN_NODE@ --version 2>/dev/null)"
 ldconfig -p 2>/dev/null | grep -qF libatomic.so.1 && echo libatomic
 say identity "$(cat @DATA_DIRECTORY@/identity.json 2>/dev/null)"
 [ -e @DATA_DIRECTORY@/log ] && say log-bytes "$(stat -c %s @DATA_DIRECTORY@/log)"
-[ -d @RELEASES@/current ] && [ -z "$(find $prefix/bin/flotillad $prefix/bin/flotillactl -empty 2>/dev/null)" ] &&
-  say release "$(readlink @RELEASES@/current)"
+[ -d @RELEASES@/current ] && say release "$(readlink @RELEASES@/current)" && ! is_release_intact @RELEASES@/current && echo damaged
+for f in flotillad flotillactl; do is_command_intact $prefix/bin/$f @RELEASES@/current @OWN_NODE@ || echo damaged; done
 for k in '' .next .before; do
   [ -e @SSH_KEY_FILE@$k ] && say ssh-key$k "$(ssh-keygen -y -f @SSH_KEY_FILE@$k </dev/null 2>/dev/null | cut -d' ' -f1,2)"
 done
