@@ -82,7 +82,7 @@ interface NamesOptions {
 
 /**
  * Only the leader looks names up, because it alone sees what runs, and only while a quorum confirms it. A member without a leader
- * gives no answer rather than an old one. The exception are units with a FailoverDelay=, which keep serving without a leader.
+ * answers only for the units that keep serving without one.
  */
 export function createNames({ consensus, replica, leading, findMember }: NamesOptions): Names {
   const directory = createDirectory(replica);

@@ -9,6 +9,7 @@ import type { ClusterState, MachineRecord } from "../../core/cluster/state.ts";
 import { servingStatusOn } from "../../core/leader/decisions/status.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { defaultLease } from "../../core/lease/bound.ts";
+import { unmatchedMetadata } from "../../core/schedule/constraint.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { parseUnit, type Unit } from "../../core/unit/unit.ts";
 import type { NamedPort } from "../../core/unit/values.ts";
@@ -274,12 +275,14 @@ function locate(leader: Leader, unit: string): Location {
 const isUnobserved = ({ controllers }: Leader, machine: MachineRecord): boolean =>
   (isObeying(machine) || machine.status === "suspect") && controllers.get(machine.id)?.units === undefined;
 
+const isMeantToServe = ({ units, rests, moves, ailments }: ClusterState, unit: string): boolean =>
+  units.get(unit)?.desired === "launched" && !rests.has(unit) && !moves.has(unit) && !ailments.has(unit);
+
 /** How long a unit is expected to serve at its placement without any contact with a leader. */
 function unattendedServiceMs(state: ClusterState, parsed: Unit | undefined, machine: MachineRecord): number {
   const unit = parsed?.name ?? "";
   const placement = state.placements.get(unit);
-  const isServing = state.units.get(unit)?.desired === "launched" && !state.rests.has(unit);
-  if (!placement || !isServing || state.moves.has(unit) || state.ailments.has(unit)) return 0;
+  if (!placement || !isMeantToServe(state, unit)) return 0;
   // If it has been replaced meanwhile, it can acknowledge no write.
   const set = state.replicaSets.get(parsed?.flotilla.primary?.template ?? "");
   if (set?.primary === unit && !placement.exclusive) return Number.POSITIVE_INFINITY;
@@ -292,9 +295,24 @@ function unattendedServiceMs(state: ClusterState, parsed: Unit | undefined, mach
   return leaseMs + until - since + (ownS === undefined ? leaseDelayMs(state, placement) : ownS * 1000);
 }
 
+/** For this long without a leader, a query rather waits for the election. */
+const ELECTION_MS = 2_000;
+
+/** Where a unit that needs no lease was last meant to serve. */
+function lastKnownMachines(state: ClusterState, { name, fleet }: Unit): MachineRecord[] {
+  const placement = state.placements.get(name);
+  if (!isMeantToServe(state, name) || placement?.exclusive) return [];
+  // Only the leader resolves conflicts.
+  const isEverywhere = fleet.isGlobal && fleet.conflicts.length === 0;
+  const isHost = ({ id, metadata }: MachineRecord): boolean =>
+    isEverywhere ? unmatchedMetadata(fleet.metadata, metadata) === undefined : id === placement?.machine;
+  const hosts = [...state.machines.values()].filter(isHost);
+  return fleet.isGlobal || name.includes("@") ? hosts.filter(isObeying) : hosts;
+}
+
 /**
- * The answer of a member that has had no leader for `silentMs`. It knows only the units that cannot have failed over in that time,
- * because of a long lease, their FailoverDelay= or a maintenance.
+ * The answer of a member that has had no leader for `silentMs`. Machines and non-exclusive units keep their last known addresses. An
+ * exclusive unit does so only while it cannot have failed over, because of a long lease, its FailoverDelay= or a hold.
  */
 export function lookUpAlone(
   state: ClusterState,
@@ -302,6 +320,11 @@ export function lookUpAlone(
   host: string,
   silentMs: number,
 ): Found {
+  if (host.endsWith(`.${machinesHost}`) && silentMs >= ELECTION_MS) {
+    const name = host.slice(0, -machinesHost.length - 1);
+    const [machine, twin] = machinesNamed([...state.machines.values()], new Map(), name);
+    if (machine && !twin) return { kind: "found", places: placeOn(machine, []), ports: [] };
+  }
   const primaries = rolesIn(host)
     .flatMap(({ name, role }) => (role === "primary" ? (directory.units(name) ?? []) : []))
     .filter((unit) =>
@@ -310,11 +333,13 @@ export function lookUpAlone(
   const places = (directory.units(host) ?? primaries).flatMap((unit) => {
     const record = state.units.get(unit);
     const machine = state.machines.get(state.placements.get(unit)?.machine ?? "");
-    if (!record || !machine) return [];
+    if (!record) return [];
     const parsed = parseUnit(unit, record.text, unit, record.files);
-    return unattendedServiceMs(state, parsed, machine) > silentMs
-      ? placeOn(machine, parsed.flotilla.ports)
-      : [];
+    const { ports } = parsed.flotilla;
+    if (machine && unattendedServiceMs(state, parsed, machine) > silentMs) return placeOn(machine, ports);
+    return silentMs < ELECTION_MS
+      ? []
+      : lastKnownMachines(state, parsed).flatMap((one) => placeOn(one, ports));
   });
   const [first] = places;
   return first

@@ -105,7 +105,24 @@ test("the name of a delayed unit resolves while its machine is suspect, and with
     lookUpAlone(replica.state, directory, host, silentMs).kind;
   assert.equal([alone("db", 19_000), alone("db", 21_000), alone("web", 0)], ["found", "unknown", "unknown"]);
   replica.state.lease = { ...replica.state.lease, ttlMs: 9_000 };
-  assert.equal([alone("web", 6_000), alone("web", 9_000)], ["found", "unknown"]);
+  assert.equal([alone("db", 26_000), alone("db", 29_000)], ["found", "unknown"]);
+});
+
+test("without quorum, stateless services and machines keep their last addresses", async () => {
+  const { start, replica, requests } = await leading("m1", "m2");
+  const directory = createDirectory(replica);
+  await start({
+    "web.service": service(),
+    "stopped.service": service(),
+    "db.service": service("Exclusive=yes"),
+    "proxy.service": service("[X-Fleet]", "Global=true"),
+    "edge.service": service("[X-Fleet]", "Global=true", "MachineMetadata=role=edge"),
+  });
+  await requests.desire(["stopped.service"], "loaded", "stop");
+  const count = (host: string) => lookUpAlone(replica.state, directory, host, Infinity).places?.length ?? 0;
+  assert.equal(["web", "proxy", "m2.machines", "stopped", "db", "edge"].map(count), [1, 2, 1, 0, 0, 0]);
+  replica.state.machines.set("m2", { ...replica.state.machines.get("m2")!, status: "lost" });
+  assert.is(count("proxy"), 1);
 });
 
 test("the writes of the lease and the delay count as lost, up to the proof", async () => {
