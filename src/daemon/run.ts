@@ -43,6 +43,9 @@ import { serveLoopback, serveSocket, serveTls } from "./serve.ts";
 /** The time limit for an orderly stop, in milliseconds. Handing over leadership takes a few. */
 const STOP_MS_MAX = 2_000;
 
+const PLANNED_STOP_ADVICE =
+  "exclusive units may stop unless a majority of the members keeps running; before a planned stop of more members, run flotillactl maintenance on";
+
 /** Runs this member until it is told to stop. Never resolves, because the process ends. */
 export async function run(config: Config, plainLog: Log): Promise<void> {
   const end = (reason: FlotillaError): never => {
@@ -126,6 +129,8 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
   for (const signal of ["SIGTERM", "SIGINT"] as const)
     process.once(signal, () => {
       log("notice", `received ${signal}, stopping`);
+      const { maintenance, machines } = replica.state;
+      if (!maintenance && machines.size > 1) log("notice", PLANNED_STOP_ADVICE);
       void stop(consensus, leadership, log, config.pause_s * 1000);
     });
 }

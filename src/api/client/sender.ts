@@ -1,10 +1,11 @@
+import { existsSync } from "node:fs";
 import type * as http from "node:http";
 import { isIP } from "node:net";
 import type { Duplex } from "node:stream";
 import { type Clock, sleep } from "../../util/clock.ts";
 import { FlotillaError, hasCode } from "../../util/error.ts";
 import type { ErrorAnswer, Stale } from "../contract/common.ts";
-import { type Endpoint, formatEndpoint } from "./endpoint.ts";
+import { type Endpoint, formatEndpoint, LOCAL_SOCKET } from "./endpoint.ts";
 
 /**
  * Explains a failed connection to a person.
@@ -47,6 +48,14 @@ function unreachable(
       hint: "run systemctl status flotillad on that member",
       cause,
     });
+  if (isStoppedMember(endpoint, code))
+    return new FlotillaError(
+      "endpoint-unreachable",
+      `cannot reach ${place}: flotillad is not running on this member`,
+      {
+        hint: "run systemctl status flotillad, or use another member; see /opt/flotilla/current/docs/guides/when-flotilla-is-down.md",
+      },
+    );
   return new FlotillaError(
     "endpoint-unreachable",
     `cannot reach ${place}: ${descriptions[code] ?? cause.message}`,
@@ -55,6 +64,12 @@ function unreachable(
     },
   );
 }
+
+const isStoppedMember = (endpoint: Endpoint, code: string): boolean =>
+  endpoint.kind === "unix" &&
+  endpoint.path === LOCAL_SOCKET &&
+  ["ENOENT", "ECONNREFUSED"].includes(code) &&
+  existsSync("/etc/flotilla/member.crt");
 
 /** Since version 15, macOS reports a missing permission as a missing route. */
 export const connectionHint = (kind: Endpoint["kind"], code: string, platform: NodeJS.Platform): string =>

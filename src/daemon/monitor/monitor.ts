@@ -12,6 +12,7 @@ import { type Clock, sleep } from "../../util/clock.ts";
 import { describeError } from "../../util/error.ts";
 import type { Config } from "../config.ts";
 import { type Notifier, type NotifierOptions, openNotifier, progressFile } from "./notifier.ts";
+import { createQuorumLog } from "./quorum.ts";
 
 const REPORT_MS = 5_000;
 const NOTIFY_MS = 2_000;
@@ -24,7 +25,7 @@ export interface Monitor {
   start(): Promise<void>;
 }
 
-/** Measures this member's disk, exchanges reports with the other members, and calls the webhook. */
+/** Measures this member's disk, exchanges reports with the other members, logs a loss of quorum, and calls the webhook. */
 export function createMonitor(
   config: Config,
   findMember: FindMember,
@@ -81,6 +82,8 @@ export function createMonitor(
     start: async () => {
       void repeat(REPORT_MS, measure);
       void repeat(REPORT_MS, () => Promise.all(consensus.members().map(({ id }) => poll(id))));
+      const logQuorum = createQuorumLog(consensus, clock, log);
+      void repeat(NOTIFY_MS, async () => logQuorum(options.replica.state.lease.ttlMs));
       // A webhook that is configured again later must not receive the events from the time between.
       if (!config.webhook) return rm(join(config.data_dir, progressFile), { force: true });
       notifier = await openNotifier(config.webhook, openDisk(config.data_dir), options);

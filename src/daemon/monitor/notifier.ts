@@ -1,7 +1,7 @@
 import * as http from "node:http";
 import * as https from "node:https";
 import { z } from "zod";
-import { findProblems, noQuorum } from "../../api/contract/health.ts";
+import { findProblems } from "../../api/contract/health.ts";
 import { inTurns, type Leading } from "../../api/routes/leading.ts";
 import { viewCluster } from "../../api/views/cluster.ts";
 import { type EventId, formatId, isAfter, numbered, parseId } from "../../api/views/event.ts";
@@ -26,7 +26,8 @@ import type { Log } from "../../util/log.ts";
 import type { Config } from "../config.ts";
 import { createIncidentTracker, type Observation } from "./incidents.ts";
 import { alertOfEvent, comparedLossAt, downtimeStartOf } from "./notifications.ts";
-import { memberAlone, subjectsOf } from "./subjects.ts";
+import { createQuorumObserver } from "./quorum.ts";
+import { subjectsOf } from "./subjects.ts";
 
 export interface NotifierOptions {
   readonly consensus: Consensus;
@@ -60,8 +61,6 @@ const progressSchema = z.object({
 
 const BATCH_MAX = 100;
 const RETRY_MS_MAX = 60_000;
-/** After a planned reboot or an upgrade, a member needs some time to hear from the leader. */
-const STARTUP_MS = 15_000;
 /** How long an alert waits to be stored. A disk that hangs must not hold it back. */
 const SAVE_MS_MAX = 2_000;
 
@@ -176,27 +175,6 @@ export async function openNotifier(
       return sender.flush([quorum, unreplicated, ...(here ? [replicated(here)] : [])]);
     },
     save: () => inTurn(save),
-  };
-}
-
-function createQuorumObserver(consensus: Consensus, clock: Clock): (ttlMs: number) => Observation {
-  const startedMs = clock.now();
-  let hasSeenLeader = false;
-  return (ttlMs) => {
-    const { leader, voters } = consensus.status();
-    const [nowMs, wallMs] = [clock.now(), clock.wall()];
-    hasSeenLeader ||= leader !== undefined;
-    // A new member has no leader until it has been added to the cluster.
-    const isLost =
-      leader === undefined &&
-      voters.includes(consensus.id) &&
-      (hasSeenLeader || nowMs - startedMs >= STARTUP_MS);
-    const problems = isLost
-      ? [{ ...noQuorum, summary: `member ${consensus.id} is cut off, and reaches no leader` }]
-      : [];
-    const heardMs = consensus.currentAtMs();
-    const subjects = memberAlone(leader !== undefined, heardMs && wallMs - (nowMs - heardMs));
-    return { subjects, problems, events: [], nowMs, wallMs, ttlMs };
   };
 }
 
