@@ -79,6 +79,7 @@ export const introducedIn = {
   "dated-silence": 14,
   "steady-runs": 14,
   "endless-holds": 15,
+  "dated-fences": 15,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

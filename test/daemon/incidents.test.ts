@@ -3,10 +3,13 @@ import { createServer } from "node:http";
 import { json } from "node:stream/consumers";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { viewHistory } from "../../src/api/routes/placement.ts";
+import { fencedFile } from "../../src/core/lease/paths.ts";
 import { standardLease } from "../../src/core/lease/tolerance.ts";
 import { followLeadership } from "../../src/daemon/leadership.ts";
 import { conclude } from "../../src/daemon/monitor/notifications.ts";
 import { openNotifier, postWebhook } from "../../src/daemon/monitor/notifier.ts";
+import { createQuorumLog } from "../../src/daemon/monitor/quorum.ts";
 import { silentLog } from "../../src/util/log.ts";
 import { leading } from "../core/leader/leading.ts";
 import { fakeMachine } from "../core/leader/link.ts";
@@ -78,6 +81,51 @@ for (const isLeaderStable of [true, false])
     assert.equal(ended.incident, { ...begun.incident, isOver: true });
     assert.is(receiver.requests[0].authorization, "Bearer x");
   });
+
+/** The leader reconnects, and finds that the machine's lease expired some time ago. */
+async function findFenced(cluster, agoS) {
+  // A recent renewal keeps the leader from releasing the units.
+  cluster.machines.m1.link.reading.receivedAtMs = cluster.clock.now();
+  await cluster.pass(1_000);
+  const back = cluster.cutOff("m1")();
+  for (const name of back.started.keys()) back.active.set(name, "inactive");
+  back.files.set(fencedFile, `1\n${100_000 - agoS * 100}\n`);
+  Object.assign(back.link.reading, { machineCs: 100_000, receivedAtMs: cluster.clock.now() });
+  await (await notifierOf(cluster)).run(30);
+  const [{ outages = [] }] = viewHistory(cluster.replica.state, unit);
+  return outages.map(({ downMs }) => Math.floor(downMs / 10_000) * 10);
+}
+
+test("a fence is reported as an outage from the end of the lease", async () => {
+  const cluster = await leading("m1");
+  await cluster.start({ [unit]: `${service}[X-Flotilla]\nExclusive=yes\n` });
+  await cluster.pass(200_000);
+  assert.equal(await findFenced(cluster, 122), [120]);
+  assert.equal(kinds(/db/), ["failover occurred", "recovered resolved"]);
+  assert.match(received(/db/)[1].message, /^db.service was down for 2 ?min/);
+  assert.equal(await findFenced(cluster, 150), [120, 0], "the same fence does not count twice");
+  cluster.replica.state.format = 14;
+  assert.equal(await findFenced(cluster, 15), [120, 0], "older members must reach the same state");
+});
+
+test("a member logs a loss of quorum and its end, but no election", () => {
+  let [nowMs, leader] = [0, undefined];
+  const lines = [];
+  const status = () => ({ leader, voters: ["a.1", "b.2", "c.3"] });
+  const check = createQuorumLog(
+    { id: "a.1", status, currentAtMs: () => 0 },
+    { now: () => nowMs, wall: () => nowMs },
+    (_, message) => lines.push(message),
+  );
+  for (leader of ["b.2", undefined, "c.3", ...new Array(10), "b.2", "b.2"]) {
+    nowMs += 2_000;
+    check(9_000);
+  }
+  assert.match(
+    lines.join("\n"),
+    /^no quorum.* 2 of the members a, b, c.*\nquorum is restored: the leader is b$/,
+  );
+});
 
 test("an outage ends when the service passes its check, not when it is placed", async () => {
   const cluster = await leading("m1", "m2");

@@ -263,7 +263,9 @@ export const unitView = z.strictObject({
     .boolean()
     .optional()
     .describe("for a backup unit: true if another cluster also writes to its repository"),
-  downSince: instant.optional().describe("when the service lost its machine; absent once it is ready again"),
+  downSince: instant
+    .optional()
+    .describe("when the service lost its machine or its lease; absent once it is ready again"),
   lostWrites: z
     .array(
       z.strictObject({
@@ -444,6 +446,12 @@ export const historyEntryView = z
       .optional()
       .describe(
         "the data loss window of the snapshot that this placement started from: the time from the start of the snapshot until the unit was last seen running; absent if no snapshot was restored or the window is unknown",
+      ),
+    outages: z
+      .array(z.strictObject({ since: instant, downMs: z.number().nullable() }))
+      .optional()
+      .describe(
+        "the last ten times that the service was restarted on this machine because its lease had expired; `downMs` is null until it is ready again",
       ),
   })
   .describe("a placement of the unit; times come from the leaders' clocks");

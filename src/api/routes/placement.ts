@@ -115,7 +115,7 @@ const viewEntry = (
   entry: HistoryEntry,
   before: HistoryEntry | undefined,
 ): HistoryEntryView => {
-  const { machine, address, since, reason, basis, leaving, left, missingMs } = entry;
+  const { machine, address, since, reason, basis, leaving, left, missingMs, outages } = entry;
   const awayFrom = before?.left?.awayFrom ?? null;
   return {
     machine: { ...machineRefOf({ leader: { view: { state } } }, machine), address },
@@ -129,6 +129,12 @@ const viewEntry = (
     proven: left?.proven ?? null,
     awayMs: awayFrom === null ? null : Math.max(0, since - awayFrom),
     ...(missingMs === undefined ? {} : { missingMs }),
+    ...(outages && {
+      outages: outages.map(({ since, until }) => ({
+        since: new Date(since).toISOString(),
+        downMs: until === null ? null : Math.max(0, until - since),
+      })),
+    }),
   };
 };
 

@@ -42,6 +42,11 @@ function tellNotes(answers: readonly HistoryAnswer[]): void {
         tell(
           `Unit ${unit} may have lost up to ${(missingMs / 1000).toFixed(1)} s of writes at ${shortTime(since)}, when it was restored from a snapshot.`,
         );
+    for (const { since, downMs } of stays.flatMap(({ outages = [] }) => outages).reverse()) {
+      const period =
+        downMs === null ? "has been down since" : `was down for ${(downMs / 1000).toFixed(1)} s from`;
+      tell(`Unit ${unit} ${period} ${shortTime(since)}, because no leader renewed its lease.`);
+    }
     if (isGlobal)
       tell(`Unit ${unit} is global: it runs on every eligible machine and has no placement history.`);
     else if (stays.length === 0) tell(`Unit ${unit} has never been scheduled.`);

@@ -49,6 +49,9 @@ export type WithReason = { reason: string };
 /** Format 14: when a machine stopped answering, in ms since the epoch. It dates outages, and no proof rests on it. */
 export type Silence = { silentSince?: number };
 
+/** Format 15: when the lease of a unit expired, in ms since the epoch. It too only dates outages. */
+export type Fence = { fencedAt?: number };
+
 /** The fields of each kind of event. They are part of the storage format, and must hold no secret. Features extend this. */
 export interface EventFields extends CoreEvents {}
 
@@ -94,7 +97,7 @@ interface CoreEvents {
   moving: UnitOnMachine & WithReason & { to: string; failure?: MoveFailure };
   /** A planned move was cancelled. */
   stays: UnitOnMachine & WithReason;
-  restarted: UnitOnMachine & WithReason;
+  restarted: UnitOnMachine & WithReason & Fence;
   done: UnitOnMachine;
   failed: UnitOnMachine;
   "given-up": UnitOnMachine & WithReason;

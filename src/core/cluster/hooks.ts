@@ -48,6 +48,8 @@ interface PlacementHooks {
   placed?(ctx: ApplyContext, unit: string, machine: string): void;
   /** A placed unit has a new generation on the same machine. */
   restarted?(ctx: ApplyContext, unit: string, machine: string): void;
+  /** The unit is restarted because its lease expired at that time. */
+  fenced?(ctx: ApplyContext, unit: string, fencedAt: number): void;
   /** The placement has been removed, because `proof` shows that the unit no longer runs there. */
   released?(ctx: ApplyContext, placement: Placement, proof: Proof): void;
   /** A planned move has begun. */

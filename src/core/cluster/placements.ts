@@ -4,6 +4,7 @@ import { hooksOf } from "../feature.ts";
 import { supports } from "../format.ts";
 import type { Proof } from "../lease/proof.ts";
 import { type ApplyContext, type Decision, decision, done, type Held, refused, request } from "./command.ts";
+import type { Fence } from "./events.ts";
 import {
   clearLeaving,
   type MoveFailure,
@@ -46,7 +47,7 @@ export const placementCommands = {
   }),
   // The log has this name for the cancellation of a move.
   stay: decision(cancelMove, { format: 4 }),
-  "renew-generation": decision(renewGeneration),
+  "renew-generation": decision(renewGeneration, { format: (command) => "fencedAt" in command && 15 }),
   // The log has this name for the end of an unfenced copy.
   caught: decision(forgetUnfencedCopy),
 };
@@ -191,11 +192,21 @@ function cancelMove(
 }
 
 /** Restarts units on their machine. */
-function renewGeneration(ctx: ApplyContext, { held, reason }: { held: Held; reason: string }): Answer {
+function renewGeneration(
+  ctx: ApplyContext,
+  { held, reason, fencedAt }: { held: Held; reason: string } & Fence,
+): Answer {
   if (!isHeld(ctx.state, held)) return heldChanged(held);
   for (const { unit } of held.units) {
     startAgain(ctx, [unit]);
-    ctx.tell({ kind: "restarted", unit, machine: held.machine, reason });
+    ctx.tell({
+      kind: "restarted",
+      unit,
+      machine: held.machine,
+      reason,
+      ...(fencedAt !== undefined && { fencedAt }),
+    });
+    if (fencedAt !== undefined) for (const hooks of hooksOf("state")) hooks.fenced?.(ctx, unit, fencedAt);
   }
   return done();
 }

@@ -1,5 +1,6 @@
 import type { Clock } from "../../util/clock.ts";
 import { hooksOf } from "../feature.ts";
+import type { ClockReading } from "../lease/bound.ts";
 import { dropInPath } from "../lease/drop-in.ts";
 import { type DelayClass, delayClassIn, isLeaseTarget, namesOf, unitFilePath } from "../lease/paths.ts";
 import type { MachineLink, UnitState } from "../machine/link.ts";
@@ -89,13 +90,22 @@ export async function observeUnits(
     if (hadLapsed(delayS) || fencesIn(files.get(fencedFile)) > 0)
       for (const unit of members) {
         const { gate, started: fenced } = observed.of(unit);
-        if (fenced !== undefined && gate !== fenced) observed.note(unit, { fenced });
+        // While the gate is still there, the file may list only earlier fences.
+        const agoMs = gate === undefined ? sinceLastFenceMs(files.get(fencedFile), link.reading, clock) : 0;
+        if (fenced !== undefined && gate !== fenced)
+          observed.note(unit, { fenced, fencedAt: Math.floor(clock.wall() - agoMs) });
       }
   }
   return observed;
 }
 
 const fencesIn = (text = ""): number => new Set(text.split("\n").filter((line) => line !== "")).size;
+
+function sinceLastFenceMs(text: string | undefined, reading: ClockReading, clock: Clock): number {
+  const deadlineCs = Number(text?.trim().split("\n").at(-1));
+  if (!deadlineCs) return 0;
+  return Math.max(0, (reading.machineCs - deadlineCs) * 10 + clock.now() - reading.receivedAtMs);
+}
 
 export const isTemplate = (unit: string): boolean => unit.includes("@.");
 

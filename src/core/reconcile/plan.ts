@@ -21,6 +21,8 @@ export interface Seen {
   readonly isStarting?: boolean | undefined;
   /** The generation of the start that the guards stopped because the lease had expired. */
   readonly fenced?: number | undefined;
+  /** When that lease expired, in ms since the epoch on the leader's clock. */
+  readonly fencedAt?: number | undefined;
   /** It may have started something outside its cgroup. */
   readonly isOutside: boolean;
 }

@@ -15,7 +15,7 @@ import { spanWords } from "../../page/names.ts";
 
 type History = Pick<ClusterState, "events" | "stays" | "machines">;
 
-/** Returns an alert if the event is a failover, a loss of data, or the withdrawal or confirmation of a loss. */
+/** Returns an alert if the event is a failover, a restart after a fence, a loss of data, or the withdrawal or confirmation of a loss. */
 export function alertOfEvent(history: History, event: ClusterEvent, id: EventId): Alert | undefined {
   const { unit = "", at } = event;
   const [previous, current] = (history.stays.get(unit) ?? []).filter(({ since }) => since <= at).slice(-2);
@@ -37,7 +37,8 @@ export function alertOfEvent(history: History, event: ClusterEvent, id: EventId)
     return occurred("data-loss", "critical", worded(event).message);
   if (event.kind === "primary-forced" || event.kind === "writes-compared")
     return occurred("data-loss", "critical", worded(event).message);
-  if (event.kind === "failed-over") return occurred("failover", "warning", worded(event).message);
+  if (event.kind === "failed-over" || fencedSince(history, event) !== undefined)
+    return occurred("failover", "warning", worded(event).message);
   if (event.kind !== "placed" || !previous || !current || !wasForcedOut(history, unit, previous))
     return undefined;
   const action =
@@ -45,6 +46,13 @@ export function alertOfEvent(history: History, event: ClusterEvent, id: EventId)
       ? `restarting ${unit} on`
       : `failing over ${unit} from machine ${previous.machine} to`;
   return occurred("failover", "warning", `${action} machine ${current.machine}: ${previous.left?.why}`);
+}
+
+/** If the event restarts a service after a fence: when its outage began. */
+function fencedSince({ stays }: Pick<History, "stays">, event: ClusterEvent): number | undefined {
+  if (!("fencedAt" in event)) return undefined;
+  const outages = stays.get(event.unit)?.flatMap(({ outages = [] }) => outages);
+  return outages?.findLast(({ since }) => since === event.fencedAt || since === event.at)?.since;
 }
 
 /** If the event shows what a failover really lost: the time of the event that reported the loss. */
@@ -84,7 +92,7 @@ export function downtimeStartOf({ stays, events, downSince }: ClusterState, even
     left !== null && left.at <= at && left.cause !== "failed-start";
   if (kind === "placed" || kind === "writes-compared")
     return stays.get(unit)?.findLast(isOrigin)?.left?.awayFrom ?? at;
-  if (kind !== "failed-over") return at;
+  if (kind !== "failed-over") return fencedSince({ stays }, event) ?? at;
   const { template } = parseUnitName(unit);
   const election = events.findLast(
     (one) => one.kind === "electing" && one.at <= at && "template" in one && one.template === template,

@@ -1,13 +1,21 @@
 import { type ApplyContext, decision, done, refused } from "../../core/cluster/command.ts";
 import type { UnitOnMachine } from "../../core/cluster/events.ts";
 import type { StateHooks } from "../../core/cluster/hooks.ts";
+import { HISTORY_MAX } from "../../core/cluster/placement-history.ts";
 import type { Answer } from "../../core/cluster/state.ts";
 import { supports } from "../../core/format.ts";
 
 declare module "../../core/cluster/state.ts" {
   interface ClusterState extends Ledger {
-    /** When each service lost its machine, in ms since the epoch. An entry lasts until the service is ready again. */
+    /** When each service lost its machine or its lease, in ms since the epoch. An entry lasts until the service is ready again. */
     readonly downSince: Map<string, number>;
+  }
+}
+
+declare module "../../core/cluster/placement-history.ts" {
+  interface HistoryEntry {
+    /** The last outages that a fence caused during the placement. `until` is null while one lasts. */
+    readonly outages?: readonly { readonly since: number; readonly until: number | null }[];
   }
 }
 
@@ -90,12 +98,35 @@ interface IncidentEvents {
   recovered: UnitOnMachine & { downMs: number };
 }
 
+function beginFencedOutage({ state, at }: ApplyContext, unit: string, fencedAt: number): void {
+  const history = state.stays.get(unit) ?? [];
+  const current = history.at(-1);
+  const isToRun = state.units.get(unit)?.desired === "launched" && !state.rests.has(unit);
+  if (!current || !isToRun || !unit.endsWith(".service") || state.downSince.has(unit)) return;
+  const earlier = current.outages ?? [];
+  // The service has run since that fence, so something else has just stopped it.
+  const since = fencedAt < (earlier.at(-1)?.until ?? current.since) ? at : fencedAt;
+  const outages = [...earlier, { since, until: null }].slice(-HISTORY_MAX);
+  state.stays.set(unit, history.with(-1, { ...current, outages }));
+  state.downSince.set(unit, since);
+}
+
+/** The service may have moved before it recovered. */
+function endFencedOutage({ state, at }: ApplyContext, unit: string): void {
+  const history = state.stays.get(unit) ?? [];
+  const entry = history.find(({ outages }) => outages?.at(-1)?.until === null);
+  if (!entry?.outages) return;
+  const outages = entry.outages.map(({ since, until }) => ({ since, until: until ?? at }));
+  state.stays.set(unit, history.with(history.indexOf(entry), { ...entry, outages }));
+}
+
 /** Without a machine, the service has not recovered, but is no longer meant to run. */
 function endOutage(ctx: ApplyContext, { unit, machine }: { unit: string; machine: string | null }): Answer {
   const since = ctx.state.downSince.get(unit);
   if (since === undefined || (machine !== null && ctx.state.placements.get(unit)?.machine !== machine))
     return refused("stale-decision", `the placement of ${unit} has changed`);
   ctx.state.downSince.delete(unit);
+  endFencedOutage(ctx, unit);
   ctx.changes.units.add(unit);
   if (machine !== null) ctx.tell({ kind: "recovered", unit, machine, downMs: Math.max(0, ctx.at - since) });
   return done();
@@ -127,5 +158,6 @@ export const hooks: StateHooks = {
     if (!supports(state, "incidents") || !unit.endsWith(".service") || state.downSince.has(unit)) return;
     if (cause === "outage" && awayFrom !== null) state.downSince.set(unit, awayFrom);
   },
+  fenced: beginFencedOutage,
   destroyed: ({ state }, unit) => void state.downSince.delete(unit),
 };

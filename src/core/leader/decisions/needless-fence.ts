@@ -17,22 +17,29 @@ const ABSENCE_MS_MAX = 20_000;
 const MARGIN_MS = 3_000;
 
 /**
- * Finds the longest recent one under the present lease. It reads the events, because a blackout often changes the leader too. They
- * do not tell how long the quorum was lost, so the suggestion is then only the next step.
+ * Finds the longest recent one under the present lease. It reads the events, because a blackout often changes the leader too. Before
+ * format 15 they do not tell how long the quorum was lost, so the suggestion is then only the next step.
  */
 export function findNeedlessFence(
-  { events, lease: { ttlMs } }: ClusterState,
+  state: ClusterState,
   machine: string,
   wallMs: number,
 ): NeedlessFence | undefined {
+  const { ttlMs } = state.lease;
   let suspectedAt: number | undefined;
   let absentMs = 0;
   let hasFailedOver = false;
   let absences: number[] = [];
-  for (const event of events) {
+  for (const event of state.events) {
     if (event.kind === "lease") absences = [];
     if (event.machine !== machine || "message" in event) continue;
     let isFenced = event.kind === "restarted" && event.reason.includes(LEASE_EXPIRED);
+    if (event.kind === "restarted" && event.fencedAt !== undefined) {
+      const delayS = state.placements.get(event.unit)?.delayS;
+      const delayMs = delayS === undefined ? (state.lease.failoverDelayMs ?? 0) : delayS * 1000;
+      absentMs = event.at - event.fencedAt + delayMs;
+      isFenced = true;
+    }
     if (event.kind === "suspect") suspectedAt = event.at;
     if (event.kind === "released" && event.proof.kind === "lease-bound") hasFailedOver = true;
     if (event.kind === "machine-up") {

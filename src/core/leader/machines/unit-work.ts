@@ -54,7 +54,7 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
     .flatMap((hooks) => hooks.beforeRemovalStep ?? [])
     .reverse();
 
-  const { decide, held, execute } = createSteps(options);
+  const { decide, renewGeneration, execute } = createSteps(options);
   const isPrepared = (unit: string): boolean => !stamps.isMissing(unit) && isPreparedOn(unit, options);
   const wake = (unit: string): void => {
     for (const [waiter, awaited] of waiting) if (awaited === unit) onWake(waiter);
@@ -71,12 +71,7 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
       if (dependent === unit || wanted.kind !== "launched") continue;
       if (!isStoppedAlong(step, wanted, observedUnits.of(dependent))) continue;
       const reason = `its dependency ${unit} was stopped`;
-      if (wanted.exclusive)
-        await decide(dependent, {
-          kind: "renew-generation",
-          held: held(dependent, wanted.generation),
-          reason,
-        });
+      if (wanted.exclusive) await renewGeneration(dependent, wanted.generation, reason);
       else {
         await link.forget(dependent);
         observedUnits.note(dependent, { started: undefined, asked: undefined });
@@ -165,6 +160,16 @@ function createSteps(options: UnitWorkOptions) {
     bootId: link.inventory.bootId,
     units: [{ unit, generation }],
   });
+  const renewGeneration = (unit: string, generation: number, reason: string): Promise<void> => {
+    const { fenced, fencedAt } = observedUnits.of(unit);
+    const isDated = fenced === generation && fencedAt !== undefined && supports(view.state, "dated-fences");
+    return decide(unit, {
+      kind: "renew-generation",
+      held: held(unit, generation),
+      reason,
+      ...(isDated && { fencedAt }),
+    });
+  };
   const execute = createExecutor(clock, link, observedUnits, {
     release: (unit, generation, isLoose) =>
       decide(unit, {
@@ -174,8 +179,7 @@ function createSteps(options: UnitWorkOptions) {
         held: held(unit, generation),
         proof: { kind: "stopped", machine: machineId, bootId: link.inventory.bootId },
       }),
-    renewGeneration: (unit, generation, reason) =>
-      decide(unit, { kind: "renew-generation", held: held(unit, generation), reason }),
+    renewGeneration,
     startSucceeded: async (unit, generation) => {
       tries.succeed(unit);
       context.observed([unit]);
@@ -189,7 +193,7 @@ function createSteps(options: UnitWorkOptions) {
       else tryLater(unit, problem, options, previous);
     },
   });
-  return { decide, held, execute };
+  return { decide, renewGeneration, execute };
 }
 
 /** Whether the unit may still run on the machine without a lease. `loose` is the stored name of these units. */

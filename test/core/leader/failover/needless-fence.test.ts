@@ -11,7 +11,11 @@ const up = (at: number, hasRebooted = false) => ({ kind: "machine-up", at, hasRe
 
 function suggestion(history, wallMs = 100_000) {
   const events = history.map((event) => ({ machine: "m1", at: 0, ...event }));
-  return findNeedlessFence({ events, lease: defaultLease }, "m1", wallMs)?.suggestedTtlMs;
+  return findNeedlessFence(
+    { events, placements: new Map([["delayed", { delayS: 22 }]]), lease: defaultLease },
+    "m1",
+    wallMs,
+  )?.suggestedTtlMs;
 }
 
 test("a fence of a machine that returns suggests a lease that covers its absence", () => {
@@ -26,6 +30,12 @@ test("a failure, a long outage, and an interruption that stopped nothing suggest
   assert.is(suggestion([suspect, failover, up(60_000)]), undefined);
   assert.is(suggestion([suspect, up(1_000), { ...restart, reason: "unhealthy" }]), undefined);
   assert.is(suggestion([{ ...restart, machine: "m2" }]), undefined);
+});
+
+test("without a suspicion, the time of the fence tells a short loss of quorum from an outage", () => {
+  assert.is(suggestion([{ ...restart, fencedAt: 0, at: 10_000 }]), 16_000);
+  assert.is(suggestion([{ ...restart, fencedAt: 0, at: 90_000 }]), undefined);
+  assert.is(suggestion([{ ...restart, fencedAt: 0, at: 10_000, unit: "delayed" }]), undefined);
 });
 
 test("the suggestion ends after a day, or with another lease", () => {
