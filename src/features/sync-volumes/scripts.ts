@@ -20,7 +20,9 @@ const enginePath = `${unitDirectory}/flotilla-sync.sh`;
 
 export const engineFile = (): MachineFile => ({
   path: enginePath,
-  text: shellScript("features/sync-volumes/scripts/engine.sh"),
+  text: shellScript("features/sync-volumes/scripts/engine.sh", {
+    TIME_LIMIT: shellScript("core/machine/time-limit.sh"),
+  }),
 });
 
 export const watcherFile = (): MachineFile => ({

@@ -43,7 +43,9 @@ export const glusterDriver = shellScript("features/volumes/scripts/drivers/glust
  * does not get the volume. A primary that loses its peer waits for that agreement (`fence-peer` of
  * templates/drbd.service.njk), and so does `attach` while there is no peer.
  */
-export const drbdDriver = shellScript("features/volumes/scripts/drivers/drbd.sh");
+export const drbdDriver = shellScript("features/volumes/scripts/drivers/drbd.sh", {
+  TIME_LIMIT: shellScript("core/machine/time-limit.sh"),
+});
 
 /**
  * The drivers that come with Flotilla. Machines may have others, which `findDriver` looks for. docs/reference/drivers.md says

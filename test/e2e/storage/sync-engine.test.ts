@@ -3,8 +3,9 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { engineFile } from "../../../src/features/sync-volumes/scripts.ts";
+import { drbdDriver } from "../../../src/features/volumes/scripts.ts";
 import { renderArgument } from "../../../src/template/settings.ts";
-import { shellScript } from "../../../src/util/shell-script.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";
 import { until } from "../../tools/story/telling.ts";
@@ -155,10 +156,7 @@ async function swap(): Promise<void> {
 async function boot(machine: Machine): Promise<void> {
   machine.heal();
   if (!machine.isRunning()) await machine.boot();
-  writeFileSync(
-    `${machine.directory}/seen/engine.sh`,
-    shellScript("features/sync-volumes/scripts/engine.sh"),
-  );
+  writeFileSync(`${machine.directory}/seen/engine.sh`, engineFile().text);
   writeFileSync(`${machine.directory}/seen/writer.pl`, WRITER);
   await shell(machine, `install /run/rig/engine.sh ${ENGINE}`);
 }
@@ -455,7 +453,7 @@ scenario("a resource of drbd.service works beside a volume, with its secret and 
   await shell(m1, "echo acknowledged | dd of=/dev/drbd0 conv=fsync");
   await shell(m2, "systemctl stop drbd-own");
   await shell(m1, "systemctl stop drbd-own");
-  writeFileSync(`${m2.directory}/seen/driver.sh`, shellScript("features/volumes/scripts/drivers/drbd.sh"));
+  writeFileSync(`${m2.directory}/seen/driver.sh`, drbdDriver);
   const attach = "mkdir -p /run/flotilla-volumes; bash /run/rig/driver.sh attach own";
   assert.match(await shell(m2, attach).catch(String), "may lack acknowledged writes");
   assert.is(await shell(m2, `drbdadm primary own; ${attach}; drbdadm down own`), "/dev/drbd0");

@@ -3,14 +3,14 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { shellScript } from "../../../src/util/shell-script.ts";
+import { engineFile } from "../../../src/features/sync-volumes/scripts.ts";
 
 // Single functions of the engine, without DRBD. test/e2e/storage/sync-engine.test.ts runs the whole script.
 
 const root = mkdtempSync(`${tmpdir()}/flotilla-engine-`);
 test.after(() => rmSync(root, { recursive: true }));
 
-const engine = shellScript("features/sync-volumes/scripts/engine.sh");
+const engine = engineFile().text;
 const functions = engine.slice(0, engine.lastIndexOf("\n}\n") + 3);
 
 const run = (commands) =>
@@ -42,6 +42,15 @@ test("a request for growth ends with the process that made it", () => {
   const endedPid = run("echo $$").trim();
   assert.not.match(reportWith(endedPid), /^wanted/m);
   assert.not.ok(existsSync(`${root}/db.wanted`));
+});
+
+test("a time limit holds with a timeout that, like that of uutils, signals only its child and waits for it", () => {
+  const output = run(`
+    timeout() { setsid timeout --foreground "$@"; }
+    problem() { echo "$1"; }
+    state=. context=test
+    limit=2 attempt wait sh -c '(sleep 20; echo survived >&5) & wait' 5>&1`);
+  assert.is(output, "cannot wait: sh timed out\n");
 });
 
 test.run();

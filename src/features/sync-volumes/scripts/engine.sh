@@ -67,10 +67,13 @@ await() { # HUNDREDTHS CONDITION...
   done
 }
 
+# SECONDS COMMAND...: returns 137 after that time, even if the command hangs in the kernel. See killedAfter in script.ts.
+killed_after() { timeout "$1" sh -c '@TIME_LIMIT@' sh "${@:2}"; }
+
 # A command that hangs in the kernel survives SIGKILL, so it must inherit neither the lock nor the leader's pipes.
 attempt() { # WHAT COMMAND...: $output
   local status=0 lines file=$state/output.$context
-  { timeout -s KILL "${limit:-10}" "${@:2}" >"$file" 2>&1 9>&-; } 2>/dev/null || status=$?
+  { killed_after "${limit:-10}" "${@:2}" >"$file" 2>&1 9>&-; } 2>/dev/null || status=$?
   mapfile -t lines <"$file"
   output=${lines[*]}
   ((status != 137)) || output="$2 timed out"
@@ -695,7 +698,7 @@ kill_users() {
   ids=$(grep -hsoP "^\d+(?= \d+ 147:$minor )" /proc/[0-9]*/mountinfo)
   printf -v mapping '^[^ ]+ [^ ]+ [^ ]+ 93:%02x ' "$minor"
   # The status is 2 if a process has ended meanwhile.
-  timeout -s KILL 10 grep -rlsE "^mnt_id:.(${ids//$'\n'/|})\$|$mapping" /proc/[0-9]*/{fdinfo,maps} >"$state/users.$context"
+  killed_after 10 grep -rlsE "^mnt_id:.(${ids//$'\n'/|})\$|$mapping" /proc/[0-9]*/{fdinfo,maps} >"$state/users.$context"
   (($? <= 2)) || problem "cannot determine which processes use $mount_point" || return
   mapfile -t found <"$state/users.$context"
   kill_processes "${found[@]}"

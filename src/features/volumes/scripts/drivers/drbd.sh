@@ -12,7 +12,7 @@ alone=$notes.alone                         # it became primary without its peer,
 
 drbd() {                                   # COMMAND...: $said
   local status
-  said=$(timeout --signal=KILL "$step" "$@" 2>&1)
+  said=$(timeout "$step" sh -c '@TIME_LIMIT@' sh "$@" 2>&1)
   status=$?
   [[ $status != 124 && $status != 137 ]] || { echo "$1 $2 timed out after $step s and was killed" >&2; exit 1; }
   return $status
