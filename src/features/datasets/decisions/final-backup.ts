@@ -40,12 +40,13 @@ interface FinalBackup {
  */
 export function finalBackupBy(view: View, backupUnit: string, machine: string): FinalBackup | undefined {
   const { state, catalog } = view;
-  const { of, isForStopped } = catalog.get(backupUnit)?.flotilla.backup ?? {};
+  const { of, isForStopped, isForMachine } = catalog.get(backupUnit)?.flotilla.backup ?? {};
   const placement = state.placements.get(backupUnit);
   if (!supports(state, "newest-data") || of === undefined || !isForStopped) return undefined;
   if (placement?.machine !== machine || !placement.exclusive) return undefined;
   if (!state.moves.has(backupUnit) && state.machines.get(machine)?.status !== "draining") return undefined;
   if (catalog.requirements(backupUnit).has(of)) return undefined;
+  if (isForMachine && !state.newestData.get(of)?.copy) return undefined;
   if (isUnknown(view, of, machine)) return { of, isDue: false };
   if (!needsBackup(view, of, machine)) return undefined;
   if (state.backups.get(of)?.last === placement.generation) return undefined;
