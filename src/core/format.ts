@@ -78,6 +78,8 @@ export const introducedIn = {
   "pinned-mounts": 14,
   "dated-silence": 14,
   "steady-runs": 14,
+  "return-order": 15,
+  "partial-comparisons": 15,
   "endless-holds": 15,
   "dated-fences": 15,
 } as const;

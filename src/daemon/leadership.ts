@@ -3,6 +3,7 @@ import type { Leading } from "../api/routes/leading.ts";
 import type { MachineRequests } from "../api/routes/machine-requests.ts";
 import { type FindMember, type MemberCall, streamMember } from "../api/server/members.ts";
 import type { WatchOptions } from "../api/watch.ts";
+import { isOutage } from "../core/cluster/returns.ts";
 import type { LeaderOptions } from "../core/leader/context.ts";
 import { lead } from "../core/leader/leader.ts";
 import { createRequests } from "../core/leader/requests/requests.ts";
@@ -54,11 +55,17 @@ export function followLeadership(
   };
   const begin = async (epoch: number): Promise<void> => {
     const heardMs = consensus.currentAtMs();
+    const renewedUntil = consensus.confirmedUntil(epoch) ?? null;
     // After this an entry of this term is committed, and all entries before it are applied here.
     const { term } = await consensus.confirmLeadership();
     if (wanted !== epoch || term !== epoch) return;
     try {
       const leader = lead({ ...options, epoch, leaderlessSince: lastLedAt(options, heardMs) });
+      // This precedes every `machine-up` of the term. It is not retried, because it would then undo them.
+      if (heardMs === undefined || isOutage(options.replica.state, options.clock.now() - heardMs))
+        leader
+          .propose({ kind: "cluster-returned", renewedUntil })
+          .catch((error) => log("info", `could not record the outage: ${describeError(error)}`));
       const requests = createRequests(leader, (bytes) =>
         refuseIfFull(consensus.status().voters, reports, bytes),
       );

@@ -19,6 +19,10 @@ import { FlotillaError } from "../util/error.ts";
 import type { Log } from "../util/log.ts";
 import type { Config } from "./config.ts";
 import { certificateOf, publicKeyOf, readCredentials, readSshIdentity } from "./keys.ts";
+import { lastProbeAt } from "./monitor/monitor.ts";
+
+/** The pause between two probes of the disk, and two syncs that are just short of being reported as hung. */
+const PROBE_AGE_MS_MAX = 15_000;
 
 /** The transport of a cluster of one, which has nobody to talk to. */
 const loneTransport: Transport = {
@@ -77,8 +81,10 @@ export async function join(
           isRevoked: (certificate) => isRevoked(replica.state, certificate),
         })
       : loneTransport;
+  const probedAt = await lastProbeAt(config.data_dir);
   const consensus = await openMember({
     ...own,
+    endedBy: probedAt && probedAt + PROBE_AGE_MS_MAX,
     disk: withReserve(disk, log),
     transport,
     stateMachine: replica,

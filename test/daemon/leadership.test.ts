@@ -14,6 +14,7 @@ test("a leader whose work cannot begin ends, so that another can lead", async ()
     onRole: (listener: typeof become) => {
       become = listener;
     },
+    confirmedUntil: () => undefined,
     currentAtMs: () => undefined,
     confirmLeadership: async () => ({ term: 3, index: 7 }),
   } as unknown as Consensus;

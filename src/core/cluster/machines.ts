@@ -8,6 +8,7 @@ import { type ApplyContext, decision, done, type Held, refused, request } from "
 import type { Silence } from "./events.ts";
 import { heldChanged, isHeld, noteUnfencedCopy, release } from "./placements.ts";
 import { foreignLease, isAwaited, settleMachine } from "./restore.ts";
+import { noteClusterReturn, noteMachineReturn } from "./returns.ts";
 import type { Answer, Capacity, ClusterState, Enrolment, MachineRecord } from "./state.ts";
 
 export const machineCommands = {
@@ -23,6 +24,7 @@ export const machineCommands = {
   "set-drained": request(setDrained, { format: (command) => "acceptsDataLoss" in command && 7 }),
   drain: decision(drain),
   suspect: decision(suspect, { format: (command) => "silentSince" in command && 14 }),
+  "cluster-returned": decision(noteClusterReturn, { format: 15 }),
   reached: decision(reached),
   lose: decision(lose, { format: (command) => ("isPartial" in command ? 8 : command.globals && 4) }),
   "set-fence": request(setFence),
@@ -150,6 +152,7 @@ interface MachineUp extends Silence {
 
 /** A leader has registered on the machine in this boot, which clears an earlier suspicion. */
 function machineUp(ctx: ApplyContext, { machine: id, bootId, isLeaving, silentSince }: MachineUp): Answer {
+  noteMachineReturn(ctx, id, bootId);
   return change(ctx, id, (machine) => {
     // An adoption is valid for one registration only. If the other cluster takes the machine back, it may keep it.
     const adoptedFrom = null;

@@ -69,6 +69,8 @@ export interface Consensus {
   probePaths(): Promise<void>;
   /** When this member last had the newest state, or heard its leader, by its own clock; undefined: not since it started. */
   currentAtMs(): number | undefined;
+  /** For the winner of `term`: a time after which no earlier leader was confirmed, in ms since the epoch; undefined: unknown. */
+  confirmedUntil(term: number): number | undefined;
   /** Calls `listener` at every change of role, term or leader. */
   onRole(listener: (change: RoleChange) => void): void;
   /** Calls `listener` when the members or their announcements change. The returned function ends that. */

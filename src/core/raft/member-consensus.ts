@@ -51,10 +51,12 @@ export function consensusOf(core: Core, loop: Loop, close: () => Promise<void>):
     health: (member) => healthOf(core, member),
     propose: (data) => queue(() => proposals.add(new Entry({ data }))),
     currentAtMs: () => core.currentAtMs,
+    confirmedUntil: core.formerLeaders.confirmedUntil,
     confirmLeadership: async () => {
       const askedAtMs = core.clock.now();
       const confirmed = await queue(() => reads.ask());
       core.currentAtMs = Math.max(core.currentAtMs ?? 0, askedAtMs);
+      core.formerLeaders.confirming();
       return confirmed;
     },
     probePaths: () =>

@@ -12,6 +12,7 @@ import {
   SnapshotStatus,
   type Timing,
 } from "./engine.ts";
+import { trackFormerLeaders } from "./former-leaders.ts";
 import { openLogFile } from "./log-file.ts";
 import { type Loop, startLoop } from "./loop.ts";
 import { consensusOf } from "./member-consensus.ts";
@@ -38,6 +39,8 @@ export interface MemberOptions {
   readonly onRemoved: () => void;
   /** What `transport` announces about this member. By default this program's data. */
   readonly announced?: Announcement;
+  /** A time by which the previous process of this member had ended, in ms since the epoch. */
+  readonly endedBy?: number | undefined;
   readonly timing?: Timing;
   /** A whole number that multiplies the election timeout. Heartbeats keep their pace, so members may disagree about it. */
   readonly slowdown?: () => number;
@@ -86,6 +89,7 @@ async function openCore(options: MemberOptions, timing: Timing): Promise<Core> {
     proposals: createProposals(node),
     reads: createReads(node, random().toString(36).slice(2)),
     roles: createRoles(node),
+    formerLeaders: trackFormerLeaders(clock, options.endedBy),
     clock,
     heardAt: new Map(),
     currentAtMs: undefined,
@@ -110,6 +114,7 @@ async function listen(core: Core, loop: Loop, leave: () => void): Promise<void> 
       if (membership.isRemoved(message.from)) return false;
       core.heardAt.set(message.from, core.clock.now());
       if (message.from === node.raft.lead) core.currentAtMs = core.clock.now();
+      core.formerLeaders.received(message);
       loop.receive(message);
       return true;
     },

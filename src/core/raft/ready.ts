@@ -10,6 +10,7 @@ import {
   type Ready,
   type Snapshot,
 } from "./engine.ts";
+import type { FormerLeaders } from "./former-leaders.ts";
 import type { LogFile } from "./log-file.ts";
 import { changeOf, type Membership } from "./membership.ts";
 import { leadershipLost, notLeader, type Proposals } from "./proposals.ts";
@@ -28,6 +29,7 @@ export interface Core {
   readonly proposals: Proposals;
   readonly reads: Reads;
   readonly roles: Roles;
+  readonly formerLeaders: FormerLeaders;
   readonly transport: Transport;
   readonly clock: Clock;
   /** When the last message of each member arrived, in milliseconds of `clock`. */
@@ -51,7 +53,10 @@ export interface Core {
 export async function handleReady(core: Core, ready: Ready): Promise<void> {
   const late = sendEarly(core, ready);
   if (!(await save(core, ready))) return;
-  for (const message of late) core.transport.send(message);
+  for (const message of late) {
+    core.formerLeaders.sending(message);
+    core.transport.send(message);
+  }
   if (!ready.snapshot.isEmptySnap()) install(core, ready.snapshot);
   for (const entry of ready.committedEntries) apply(core, entry);
   noteRole(core);

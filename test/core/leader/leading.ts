@@ -54,6 +54,7 @@ export async function leading(...enrolled: readonly (string | Enrolment)[]): Pro
     confirmLeadership: async () => ({ term }),
     probePaths: async () => {},
     id: "here",
+    confirmedUntil: () => undefined,
     currentAtMs: () => performance.now() - 3_000,
     status: () => ({
       ...{ role: "leader", term, leader: "here", applied: index, commit: index },

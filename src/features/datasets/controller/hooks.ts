@@ -4,7 +4,7 @@ import { resultOf } from "../../../core/leader/propose.ts";
 import { agreeOn, createQueue } from "../../../core/leader/queue.ts";
 import { createRecoveryController, type RecoveryController } from "../../../core/leader/recovery.ts";
 import { isRunning } from "../../../core/reconcile/plan.ts";
-import { decideDataReturn } from "../decisions/placement.ts";
+import { decideDataReturn, decideReturnWait } from "../decisions/placement.ts";
 import { type Cleanup, decideCleanup, decideDataset, decideFirstRun } from "../decisions/replication.ts";
 import { pinHoldersOf } from "../state/pins.ts";
 import { followBackups } from "./backups.ts";
@@ -34,6 +34,7 @@ function createDatasets(context: LeaderContext): Grants {
     identifySnapshots(context),
     compareLostWrites(context, grants),
     createQueue(context, agreeOn(context, decideDataset)),
+    createQueue(context, agreeOn(context, decideReturnWait)),
     createQueue<string>(context, {
       decide: (unit) => decideFirstRun(context.situation(), unit),
       // decideDataset reports a failed run.

@@ -1,7 +1,10 @@
+import type { Decision } from "../../../core/cluster/command.ts";
+import { RETURN_WAIT_MS } from "../../../core/cluster/returns.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { Recovery } from "../../../core/leader/decisions/recovery.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
+import type { Verdict } from "../../../core/leader/queue.ts";
 import { type Refusal, reasonToLeave, refusals } from "../../../core/schedule/constraint.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isWanted, movingTo } from "../../../core/schedule/wanted.ts";
@@ -49,6 +52,36 @@ function canRunOn(view: View, unit: string, id: string): boolean {
   return machine !== undefined && refusals(view, wanted, machine).length === 0;
 }
 
+/** The machine with the newest data of an unplaced service, if it is still away although others have returned. */
+function lateMachineOf(view: View, unit: string): MachineRecord | undefined {
+  const { newestData, machines, placements } = view.state;
+  const dataset = newestData.get(unit);
+  const home = machines.get(dataset?.machine ?? "");
+  if (!home?.returnedEarlier || home.status === "up" || home.status === "enrolled") return undefined;
+  const isGivenUp = dataset?.departure?.isWaitOver || home.isRemoving || home.suspected?.isDead;
+  return isGivenUp || placements.has(unit) || !isRestored(view, unit) ? undefined : home;
+}
+
+/** Whether a failover is possible, but only to machines that have shared the outage. */
+function awaitsReturn(view: View, unit: string): boolean {
+  const home = lateMachineOf(view, unit);
+  if (!home) return false;
+  const { machines, stays } = view.state;
+  // The scheduler leaves new units behind if they fit nowhere.
+  const units = view.catalog.group(unit).filter((name) => isWanted(view, name) && stays.has(name));
+  const targets = [...machines.values()].filter((machine) => refusals(view, units, machine).length === 0);
+  return targets.length > 0 && targets.every(({ id }) => home.returnedEarlier?.includes(id));
+}
+
+/** A change of any other unit can make room for the service. */
+const TARGET_POLL_MS = 5_000;
+
+/** Ends the wait for a late machine. Each leader counts anew, because wall clocks are often stepped after a boot. */
+export function decideReturnWait({ view }: Situation, unit: string): Verdict<Decision> {
+  if (awaitsReturn(view, unit)) return { task: { kind: "data-wait-over", unit }, holdMs: RETURN_WAIT_MS };
+  return lateMachineOf(view, unit) ? { againMs: TARGET_POLL_MS } : {};
+}
+
 function pinOf(view: View, unit: string): Pin | undefined {
   const { state } = view;
   const dataset = state.newestData.get(unit);
@@ -64,11 +97,18 @@ function pinOf(view: View, unit: string): Pin | undefined {
   const status = state.machines.get(machine)?.status;
   const isPlannedReboot = state.rebootTurn?.machine === machine && state.rebootRound?.mayInterrupt === true;
   const isFailover = !isPlannedReboot && (departure.isFailover || status === "lost");
-  if (isFailover && lossMs <= limitMs && !canRunOn(view, unit, machine)) return undefined;
+  const mayFailOver = isFailover && lossMs <= limitMs && !canRunOn(view, unit, machine);
+  if (mayFailOver && !awaitsReturn(view, unit)) return undefined;
 
   const loss = hasRestore ? describeWrites(lossMs) : "all of its data";
   const limit = isFailover && lossMs > limitMs ? ` (the limit is ${formatTimeSpan(limitMs)})` : "";
   const place = `the latest data of ${unit} is on machine ${machine} (${dataset.address})`;
+  if (mayFailOver) {
+    const reason =
+      `${place}, which has not returned from the outage yet; the service waits ${RETURN_WAIT_MS / 1000} s for it, and then ` +
+      `fails over, which may lose ${loss}; to end the wait, run: flotillactl data accept-loss ${unit}`;
+    return { machine, reason };
+  }
   // `ready` shows this reason for a machine that is up, typically just after the first `apply`.
   const isNew = hasRestore && departure.savedAt === null;
   const problem = dataset.copy?.check?.damage

@@ -1,6 +1,7 @@
 import { type ApplyContext, decision, done, refused, request } from "../../../core/cluster/command.ts";
 import { leaseDelayMs, longestTermMs } from "../../../core/cluster/leases.ts";
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
+import { fencedAt } from "../../../core/cluster/returns.ts";
 import type { Answer, ClusterState, Placement } from "../../../core/cluster/state.ts";
 import { hooksOf } from "../../../core/feature.ts";
 import { supports } from "../../../core/format.ts";
@@ -265,6 +266,8 @@ interface Departure {
   readonly isSaved?: true;
   /** An event has reported that the service waits for its data. */
   readonly isReported?: true;
+  /** Format 15: the machine has had its time to return from a common outage, or a device has powered it off. */
+  readonly isWaitOver?: true;
 }
 
 export interface Superseded {
@@ -314,6 +317,7 @@ export const datasetCommands = {
   "replication-keys": decision(setKeys, { format: 7 }),
   "data-rewound": decision(noteRewound, { format: 7 }),
   "data-waiting": decision(noteWaiting, { format: 7 }),
+  "data-wait-over": decision(endWait, { format: 15 }),
   "data-cleaned": decision(noteCleaned, { format: 7 }),
   "lost-writes-located": decision(noteLocated, { format: 13 }),
   "replace-standby": decision(replaceStandby, { format: ({ isForSpace }) => (isForSpace ? 13 : 7) }),
@@ -380,10 +384,17 @@ export function noteDeparture(ctx: ApplyContext, placement: Placement, proof: Pr
   const { status, suspected } = machines.get(machine) ?? {};
   const isStopped = proof.kind === "stopped";
   const silentAt = !isStopped && suspected?.bootId === bootId ? suspected.at : ctx.at;
-  const at = Math.max(silentAt, Math.min(servedUntil(ctx.state, placement, silentAt), ctx.at));
+  const latestAt = Math.max(silentAt, Math.min(servedUntil(ctx.state, placement, silentAt), ctx.at));
+  const at = Math.min(latestAt, fencedAt(ctx.state, placement));
+  const isWaitOver = proof.kind === "fence-device" && supports(ctx.state, "return-order");
   update(ctx, unit, ({ fallback }) => {
     const savedAt = fallback ? fallback.savedAt : (backups.get(unit)?.at ?? null);
-    const departure = { at, savedAt, isFailover: !isStopped || status !== "up" };
+    const departure = {
+      at,
+      savedAt,
+      isFailover: !isStopped || status !== "up",
+      ...(isWaitOver && { isWaitOver }),
+    };
     return { departure, ...(fallback ? { copy: fallback.copy } : {}) };
   });
 }
@@ -500,6 +511,12 @@ function noteWaiting(ctx: ApplyContext, { unit, reason }: { unit: string; reason
     ctx.tell({ kind: "data-waiting", unit, machine: dataset.machine, reason });
     return { departure: { ...departureOf(ctx.state, unit, dataset), isReported: true } };
   });
+}
+
+function endWait(ctx: ApplyContext, { unit }: { unit: string }): Answer {
+  return update(ctx, unit, (dataset) => ({
+    departure: { ...departureOf(ctx.state, unit, dataset), isWaitOver: true },
+  }));
 }
 
 function noteCleaned(ctx: ApplyContext, { unit, stay }: Superseded & { unit: string }): Answer {

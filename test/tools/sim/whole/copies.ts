@@ -39,9 +39,6 @@ export interface Copy {
   servedMs: number;
 }
 
-/** The writes of so many milliseconds may be lost where the copies follow the service: its BackupMaxAge=. */
-const allowedLossMs = 5_000;
-
 export function createCopies({
   clock,
   judge,
@@ -68,7 +65,7 @@ export function createCopies({
     copy.servedMs += clock.now() - served.atMs;
     served = { ms: copy.servedMs, atMs: clock.now() };
   };
-  let isLossLimited = false;
+  let allowedLossMs = Infinity;
   const write = (copy: Copy) => {
     copy.written = ++written;
     needed = written;
@@ -93,7 +90,7 @@ export function createCopies({
     save: (machine, source) => {
       serve(machine);
       // The product measures the loss by wall clocks, which the random scenes step.
-      isLossLimited = isScripted && source.includes("BackupMaxAge=");
+      if (isScripted) allowedLossMs = 1_000 * Number(/BackupMaxAge=(\d+)s/.exec(source)?.[1] ?? Infinity);
       return snapshots.save(machine, source, disks.get(machine));
     },
     list: () =>
@@ -116,7 +113,7 @@ export function createCopies({
       if (copy.written < needed)
         judge.object(`lost_acks: ${keeping.unit} starts on ${machine} with old data`);
       const lostMs = served.ms - copy.servedMs;
-      if (isLossLimited && lostMs > allowedLossMs)
+      if (lostMs > allowedLossMs)
         judge.object(
           `lost_acks: ${keeping.unit} starts on ${machine} without the writes of ${lostMs.toFixed()} ms`,
         );

@@ -42,6 +42,8 @@ export interface SimulatedMember {
   readonly timeDaemon: TimeDaemon;
   readonly course: Course;
   running: Running | undefined;
+  /** When its last process ended, by its wall clock. */
+  endedBy?: number;
   /** Removed, and stopped for good. */
   isGone: boolean;
 }
@@ -90,6 +92,7 @@ export async function startMember(
     const consensus = await openMember({
       ...{ id, clock, random, stateMachine: replica, compactBytes: 20_000 },
       slowdown: () => electionSlowdown(replica.state.lease),
+      endedBy: member.endedBy,
       disk: disk.mount(life),
       transport: network.attach(id, life),
       log: () => {},
@@ -243,6 +246,7 @@ const stopMsMax = 2_000;
 
 function end(member: SimulatedMember, isSilent: boolean, { network }: World): void {
   const { running } = member;
+  if (running) member.endedBy = running.clock.wall();
   running?.life.end();
   if (!isSilent) network.hangUp(member.id);
   for (const connection of running?.connections ?? []) connection.drop(isSilent);

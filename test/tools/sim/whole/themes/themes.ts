@@ -5,6 +5,7 @@ import { newLeaderScripts } from "../scripts/new-leader.ts";
 import { recoveryScripts } from "../scripts/recovery.ts";
 import { repair } from "../scripts/repair.ts";
 import { replicaSetScripts } from "../scripts/replica-sets.ts";
+import { returnScripts } from "../scripts/returns.ts";
 import { rolledBackScripts } from "../scripts/rolled-back.ts";
 import { rollouts } from "../scripts/rollouts.ts";
 import { slownessScripts } from "../scripts/slowness.ts";
@@ -52,6 +53,7 @@ export const themes = {
   ...delayScripts,
   ...fencingScripts,
   ...recoveryScripts,
+  ...returnScripts,
   ...rolledBackScripts,
   ...replicaSetScripts,
   ...newLeaderScripts,

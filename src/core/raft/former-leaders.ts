@@ -1,0 +1,43 @@
+import type { Clock } from "../../util/clock.ts";
+import { type Message, MessageType } from "./engine.ts";
+
+/**
+ * Dates the end of all earlier terms. Each vote states when its sender last helped to confirm a leader. The voters include a
+ * member of every earlier quorum, so no confirmation is later than all of these times. They are in ms since the epoch.
+ */
+export interface FormerLeaders {
+  /** Call it when a quorum has confirmed this member as its leader. */
+  confirming(): void;
+  sending(message: Message): void;
+  received(message: Message): void;
+  /** For the winner of `term`. Undefined if a voter does not know its time, or has an earlier release. */
+  confirmedUntil(term: number): number | undefined;
+}
+
+/** `endedBy` is a time by which the previous process of this member had ended. */
+export function trackFormerLeaders(clock: Clock, endedBy: number | undefined): FormerLeaders {
+  let confirmedMs: number | undefined;
+  /** The latest vote of each member. */
+  const votes = new Map<string, { readonly term: number; readonly at: number }>();
+  const ownTime = (): number =>
+    confirmedMs === undefined ? (endedBy ?? Infinity) : Math.ceil(clock.wall() - clock.now() + confirmedMs);
+  const confirming = (): void => {
+    confirmedMs = clock.now();
+  };
+  return {
+    confirming,
+    sending: (message) => {
+      if (message.type === MessageType.MsgHeartbeatResp) confirming();
+      if (message.type === MessageType.MsgVoteResp) message.context = String(ownTime());
+    },
+    received: ({ type, from, term, context }) => {
+      if (type === MessageType.MsgVoteResp && term >= (votes.get(from)?.term ?? 0))
+        votes.set(from, { term, at: Number(context ?? Infinity) });
+    },
+    confirmedUntil: (term) => {
+      const times = [...votes.values()].filter((vote) => vote.term >= term).map(({ at }) => at);
+      const latest = Math.max(ownTime(), ...times);
+      return Number.isFinite(latest) ? latest : undefined;
+    },
+  };
+}
