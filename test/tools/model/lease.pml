@@ -5,6 +5,8 @@
  * The model is pessimistic: the unit runs until the last moment that the guards allow, anybody starts it whenever its gate is
  * open, and a message may be delayed for any time. A renewal that arrives during a fence lets the unit run on, which covers a
  * postponed reboot (rule 25). MUTANT in the environment is the number of the rule's mutant; 0 is none.
+ * VARIANT 1 makes the delay and the longer hold endless. The hold may then be granted and replaced at any time, which covers
+ * every change of the members.
  */
 #define TTL 1
 #define STOP 1    /* J + S */
@@ -12,9 +14,12 @@
 #define DELAY 1   /* FailoverDelay= is 0 or this */
 #define HOLD 3    /* a maintenance lasts 2 or this */
 #define LONG (HOLD + DELAY + STOP)
+#define NEVER 50  /* an endless hold or delay, which time does not diminish */
 
 #define max(a, b) ((a) > (b) -> (a) : (b))
-#define down(t) t = (t > 0 -> t - 1 : 0)
+#define plus(a, b) ((a) + (b) < NEVER -> (a) + (b) : NEVER)
+#define counted(t, m) ((t) == NEVER && broken(m) -> DELAY : (t))
+#define down(t) t = (t > 0 && t < NEVER -> t - 1 : t)
 #define up(t) t = (t < LONG -> t + 1 : LONG)
 
 mtype = {
@@ -22,9 +27,10 @@ mtype = {
   former_leader_not_cut, files_survive_boot, fence_keeps_gate, stop_before_ungate, stale_takeover, only_answered_renewals,
   new_leader_does_not_wait, stop_not_counted, delay_not_counted, own_delay_not_counted, default_lowered_at_once, delay_not_sent,
   hold_not_counted, hold_not_agreed, hold_ends_with_maintenance, hold_shortened, stale_acknowledgement, hold_not_sent,
-  failover_in_maintenance, adoption_keeps_hold, resumed_after_release, postponed_without_renewal
+  failover_in_maintenance, adoption_keeps_hold, resumed_after_release, postponed_without_renewal,
+  endless_hold_expires, endless_delay_expires, endless_hold_ends_with_growth, endless_lease_adopted, endless_hold_not_sent
 };
-hidden byte mutant;
+hidden byte mutant, endless;
 c_decl { extern char *getenv(const char *); }
 #define broken(m) (mutant == m)
 
@@ -52,15 +58,18 @@ byte sinceSent = LONG, sinceElection, sinceSuspicion, sinceHold;
 /* What users were promised: the unit is not fenced before this has run out. */
 byte promised;
 
-#define delayOf(d) (hasOwnDelay -> DELAY : (d))
-#define countedDelay (broken(delay_not_counted) || broken(own_delay_not_counted) && hasOwnDelay -> 0 : delayOf(defaultInForce))
+#define longDelay (endless -> NEVER : DELAY)
+#define delayOf(d) (hasOwnDelay -> longDelay : (d))
+#define countedDelay (broken(delay_not_counted) || broken(own_delay_not_counted) && hasOwnDelay -> 0 : \
+  counted(delayOf(defaultInForce), endless_delay_expires))
 #define margin (countedDelay + (broken(stop_not_counted) -> 0 : STOP))
 #define longestTerm (paused && !broken(pause_not_counted) -> PAUSE : TTL)
 #define boundHasPassed (sinceSent >= TTL + margin && \
   (max(sinceElection, sinceSuspicion) >= longestTerm + margin || broken(new_leader_does_not_wait)) && \
-  (holdTerm == 0 || sinceHold >= holdTerm + margin || broken(hold_not_counted)))
+  (holdTerm == 0 || sinceHold >= counted(holdTerm, endless_hold_expires) + margin || broken(hold_not_counted)))
 #define mayRenew (registered && !sent.inFlight && (!suspect || broken(suspect_renewed)))
-#define holdToSend (maintenance && holdIsCurrent -> holdLeft : 0)
+#define holdIsEndless (holdLeft == NEVER)
+#define holdToSend (holdIsEndless || maintenance && holdIsCurrent -> holdLeft : 0)
 
 inline copy(to, from) {
   to.inFlight = from.inFlight; to.ofThisBoot = from.ofThisBoot; to.deadline = from.deadline; to.delay = from.delay; to.hold = from.hold
@@ -76,9 +85,9 @@ inline send(r, term) { r.inFlight = true; r.ofThisBoot = true; r.deadline = term
 inline deliver(r) {
   if
   :: r.ofThisBoot ->
-    promised = (max(r.deadline, r.hold) > 0 -> max(r.deadline, r.hold) + delayOf(r.delay) : 0);
-    life = max(r.deadline, (broken(hold_not_sent) -> 0 : r.hold));
-    life = (life > 0 -> life + (broken(delay_not_sent) -> 0 : delayOf(r.delay)) + STOP : 0)
+    promised = (max(r.deadline, r.hold) > 0 -> plus(max(r.deadline, r.hold), delayOf(r.delay)) : 0);
+    life = max(r.deadline, (broken(hold_not_sent) -> 0 : counted(r.hold, endless_hold_not_sent)));
+    life = (life > 0 || delayOf(r.delay) == NEVER -> plus(life, (broken(delay_not_sent) -> 0 : delayOf(r.delay)) + STOP) : 0)
   :: !r.ofThisBoot && broken(reading_of_other_boot) -> life = LONG
   :: else
   fi;
@@ -96,6 +105,7 @@ inline grant(term) {
   if
   :: broken(hold_not_agreed)
   :: broken(hold_shortened) -> holdTerm = term
+  :: holdTerm == NEVER
   :: else -> holdTerm = max(term, (holdTerm > sinceHold -> holdTerm - sinceHold : 0))
   fi;
   holdLeft = term; sinceHold = 0; holdIsCurrent = true
@@ -103,7 +113,7 @@ inline grant(term) {
 
 active proctype world() {
   atomic {
-    c_code { mutant = atoi(getenv("MUTANT")); };
+    c_code { mutant = atoi(getenv("MUTANT")); endless = atoi(getenv("VARIANT")); };
     if :: hasOwnDelay = true :: skip fi
   }
   do
@@ -145,7 +155,11 @@ active proctype world() {
   :: d_step { !registered && !former.inFlight && broken(unconfirmed_renewal) -> send(former, TTL) }
   :: d_step { answered -> /* rules 6, 17 and 21: only an accepted renewal ends what was granted before */
       paused = false; defaultInForce = defaultDelay;
-      if :: !maintenance -> endHold() :: else fi
+      if :: !maintenance && !holdIsEndless -> endHold() :: else fi
+    }
+  :: d_step { endless && registered && !suspect -> grant(NEVER); answered = false } /* rule 26 */
+  :: d_step { holdIsEndless && registered && !suspect -> grant(0); answered = false;
+      if :: broken(endless_hold_ends_with_growth) -> endHold() :: else fi
     }
   :: d_step { registered && !suspect && !placed -> placed = true }
   :: d_step { registered && placed && !suspect && life > 0 && !gate -> gate = true }
@@ -168,22 +182,24 @@ active proctype world() {
     }
 
   /* The operator. */
-  :: d_step { !hasOwnDelay && !takeoverProposed -> defaultDelay = DELAY - defaultDelay; answered = false; /* rule 20 */
+  :: d_step { !hasOwnDelay && !takeoverProposed -> defaultDelay = longDelay - defaultDelay; answered = false; /* rule 20 */
       defaultInForce = (broken(default_lowered_at_once) -> defaultDelay : max(defaultInForce, defaultDelay)) }
   :: d_step { !maintenance -> maintenance = true; answered = false }
-  :: d_step { maintenance && registered && !suspect -> grant(HOLD) }
+  :: d_step { !endless && maintenance && registered && !suspect -> grant(HOLD) }
   :: d_step { maintenance && registered && !suspect -> grant(2) }
   :: d_step { maintenance -> maintenance = false; holdIsCurrent = false; answered = broken(stale_acknowledgement);
-      if :: broken(hold_ends_with_maintenance) -> endHold() :: else -> holdLeft = 0 fi
+      if :: broken(hold_ends_with_maintenance) -> endHold() :: holdIsEndless :: else -> holdLeft = 0 fi
     }
-  :: d_step { !placed && !suspect && !gate && holdTerm > 0 -> /* rule 23: a cluster that knows of no hold adopts the machine */
+  :: d_step { !placed && !suspect && !gate && (holdTerm > 0 || life == NEVER) -> /* rule 23: a cluster that knows of neither adopts the machine */
+      if :: endless -> defaultDelay = 0; defaultInForce = 0 :: else fi;
       endHold(); maintenance = false; drop(sent); drop(former); answered = false; promised = 0;
       paused = true; sinceElection = 0;
-      if :: broken(adoption_keeps_hold) :: else -> life = (life > PAUSE + STOP -> PAUSE + STOP : life) fi
+      if :: broken(adoption_keeps_hold) || broken(endless_lease_adopted) && life == NEVER
+      :: else -> life = (life > PAUSE + STOP -> PAUSE + STOP : life) fi
     }
   od
 }
 
 #define runsTwice (running && !placed)
-#define fencedEarly (promised > 0 && life <= promised)
+#define fencedEarly (promised > 0 && life <= promised && life < NEVER)
 never { do :: atomic { assert(!runsTwice); assert(!fencedEarly) } od }

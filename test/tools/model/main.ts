@@ -32,7 +32,7 @@ const models: Readonly<Record<string, Model>> = {
           ? "fenced_early"
           : "two_writers",
     ],
-    variants: [/^/],
+    variants: [/^(?!endless_)/, /^endless_/],
   },
   replicas: {
     properties: { two_writers: /two_writers/, lost_acks: /lost_acks/ },
@@ -50,7 +50,7 @@ function verify(
   variant: number,
   mutant: number,
 ): { violated: string | undefined; states: number } {
-  const output = run("./pan", ["-m1000000", "-w22", "-n"], {
+  const output = run("./pan", ["-m5000000", "-w24", "-n"], {
     VARIANT: String(variant),
     MUTANT: String(mutant),
   });
