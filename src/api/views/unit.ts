@@ -3,11 +3,13 @@ import { callByAddress, givenName, nameMachines } from "../../core/cluster/machi
 import { awaitedMachines } from "../../core/cluster/restore.ts";
 import type { ClusterState, MachineRecord, Placement, UnitRecord } from "../../core/cluster/state.ts";
 import { desires } from "../../core/cluster/units.ts";
+import { whyNoFailover } from "../../core/leader/decisions/machine-loss.ts";
 import { startOn } from "../../core/leader/decisions/status.ts";
 import { isDelivery } from "../../core/leader/hooks.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import type { Outlook } from "../../core/leader/recovery.ts";
 import { awaitedBy } from "../../core/leader/start-order.ts";
+import { isEndless } from "../../core/lease/bound.ts";
 import { closureOf } from "../../core/schedule/catalog.ts";
 import { collisionsOf, refuseGlobal } from "../../core/schedule/constraint.ts";
 import { failoverDelayMs, isExclusive } from "../../core/schedule/exclusive.ts";
@@ -443,6 +445,7 @@ function pendingFor(
   const where = describeMachine(view.state, placement.machine);
   const fenced = fencing.underWay(placement.machine);
   const sooner = fenced === undefined ? "" : `, or sooner if fencing succeeds (the machine is ${fenced})`;
+  if (machine && isEndless(leftMs)) return `return of ${where}: ${whyNoFailover(machine)}`;
   if (leftMs !== undefined)
     return `failover from ${where}: lease expires in ${(leftMs / 1000).toFixed(1)} s${waitReason(view, placement)}${sooner}`;
   const first = home.waitsFor(name);

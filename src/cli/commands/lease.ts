@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError } from "commander";
-import { parseFailoverDelay } from "../../core/unit/values.ts";
+import { formatFailoverDelay, parseFailoverDelay } from "../../core/unit/values.ts";
 import { output } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
 
@@ -19,7 +19,8 @@ function milliseconds(text: string): number {
 
 function delayMs(text: string): number {
   const seconds = parseFailoverDelay(text);
-  if (seconds === undefined) throw new InvalidArgumentError("Expected a time of at most 1h, such as 30s.");
+  if (seconds === undefined)
+    throw new InvalidArgumentError("Expected a time of at most 1h, such as 30s, or infinity.");
   return seconds * 1000;
 }
 
@@ -27,7 +28,11 @@ export function define(command: Command): void {
   command
     .option("--ttl <ms>", "lease duration after each renewal, in milliseconds", milliseconds)
     .option("--grace <ms>", "time from lease expiry to SIGKILL, in milliseconds", milliseconds)
-    .option("--failover-delay <time>", "the FailoverDelay= of units that do not set it, such as 30s", delayMs)
+    .option(
+      "--failover-delay <time>",
+      "the FailoverDelay= of units that do not set it, such as 30s; infinity also replaces the default of running services with Data=, and restarts them",
+      delayMs,
+    )
     .option("--json", "print the result as JSON")
     .action(async ({ ttl, grace, failoverDelay, json }: Options, self: Command) => {
       const { client } = await openSession(self);
@@ -38,7 +43,9 @@ export function define(command: Command): void {
           })
         : client.call("GET /v1/lease"));
       const delay =
-        lease.failoverDelayMs === undefined ? "" : `, failover delay ${lease.failoverDelayMs / 1000} s`;
+        lease.failoverDelayMs === undefined
+          ? ""
+          : `, failover delay ${formatFailoverDelay(lease.failoverDelayMs, " s")}`;
       output({ json }, lease, () => [`ttl ${lease.ttlMs} ms, grace ${lease.graceMs} ms${delay}`]);
     });
 }

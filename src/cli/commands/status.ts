@@ -1,5 +1,6 @@
 import type { Command } from "commander";
 import type { StatusAnswer, UnitView } from "../../api/contract/unit.ts";
+import { formatFailoverDelay } from "../../core/unit/values.ts";
 import { formatBackup, formatVerified } from "../../features/datasets/commands/backup-age.ts";
 import { systemClock } from "../../util/clock.ts";
 import { limitConcurrency } from "../../util/concurrency.ts";
@@ -21,7 +22,8 @@ function printStatus(unit: UnitView, { outputs }: StatusAnswer): number {
     }
     show(stdout.endsWith("\n") ? stdout : `${stdout}\n`);
   }
-  if (unit.failoverDelayMs) print(`  Failover: delayed by ${unit.failoverDelayMs / 1000} s`);
+  if (unit.failoverDelayMs)
+    print(`  Failover: delayed by ${formatFailoverDelay(unit.failoverDelayMs, " s")}`);
   if (outputs.some(({ problem }) => problem !== undefined) && unit.pending !== null)
     tell(`  waiting: ${unit.pending}`);
   for (const backup of [unit.backup ?? [], unit.archive ?? []].flat()) {

@@ -1,13 +1,16 @@
-// The commands that change the length of leases: new parameters, a planned pause, and the holds of a maintenance.
+// The commands that change the length of leases: new parameters, a planned pause, and holds.
 
 import { hooksOf } from "../feature.ts";
-import { type LeaseParameters, maintenanceMaxMs, pauseMaxMs } from "../lease/bound.ts";
+import { introducedIn } from "../format.ts";
+import { endlessMs, isEndless, type LeaseParameters, maintenanceMaxMs, pauseMaxMs } from "../lease/bound.ts";
 import { type ApplyContext, decision, done, refused, request } from "./command.ts";
 import { isObeying } from "./machines.ts";
 import type { Answer, ClusterState, MachineRecord, Placement } from "./state.ts";
 
+const formatOfSpan = (ms: number): number => introducedIn[isEndless(ms) ? "endless-holds" : "failover-delay"];
+
 export const formatOfLease = ({ lease }: { lease: LeaseParameters }): number | undefined =>
-  lease.failoverDelayMs === undefined ? undefined : 8;
+  lease.failoverDelayMs === undefined ? undefined : formatOfSpan(lease.failoverDelayMs);
 
 export const leaseCommands = {
   "set-lease": request(setLease, { format: formatOfLease }),
@@ -15,12 +18,15 @@ export const leaseCommands = {
   pause: decision(pause),
   maintenance: request(setMaintenance, { format: 8 }),
   "maintenance-over": decision(expireMaintenance, { format: 8 }),
-  hold: decision(grantHold, { format: 8 }),
+  hold: decision(grantHold, { format: ({ terms }) => formatOfSpan(terms.termMs) }),
   "hold-acknowledged": decision(acknowledgeHold, { format: 8 }),
 };
 
 /** Until a machine has acknowledged the new parameters, the larger of each pair of values applies (lease.md, rule 17). */
 function setLease(ctx: ApplyContext, { lease }: { lease: LeaseParameters }): Answer {
+  // An endless default replaces those of features, so units may change their delay class.
+  if (isEndless(lease.failoverDelayMs) !== isEndless(ctx.state.lease.failoverDelayMs))
+    for (const unit of ctx.state.placements.keys()) ctx.changes.units.add(unit);
   ctx.state.lease = lease;
   ctx.changes.isLease = true;
   for (const machine of ctx.state.machines.values()) {
@@ -78,7 +84,7 @@ export interface Maintenance {
   readonly until: number;
 }
 
-/** A machine's permission to keep its exclusive units until the end of a maintenance (lease.md, rule 21). */
+/** A machine's permission to keep its exclusive units until the end of a maintenance, or without end (lease.md, rules 21 and 26). */
 export interface Hold extends HoldTerms {
   /** A unique id. Each member counts `termMs` from the moment at which it applied this grant. */
   readonly grant: number;
@@ -87,7 +93,7 @@ export interface Hold extends HoldTerms {
 }
 
 interface HoldTerms {
-  /** The `id` and `until` of the maintenance. */
+  /** The `id` and `until` of the maintenance; both are 0 in an endless hold, and in the one that revokes it. */
   readonly maintenance: number;
   readonly until: number;
   readonly bootId: string;
@@ -105,22 +111,35 @@ export const longestTermMs = ({
 }: Pick<MachineRecord, "leaseInForce" | "granted">): number =>
   Math.max(leaseInForce.ttlMs, granted?.termMs ?? 0);
 
-/** The delay that the guards apply to an exclusive unit, at most. */
+/** The delay that the guards apply to an exclusive unit, at most. An endless hold counts as an endless delay. */
 export function leaseDelayMs({ machines }: ClusterState, { machine, delayS }: Placement): number {
+  if (isEndless(machines.get(machine)?.hold?.termMs)) return endlessMs;
   return delayS === undefined ? (machines.get(machine)?.leaseInForce.failoverDelayMs ?? 0) : delayS * 1000;
 }
 
+/** Whether the unit is exclusive, and keeps running on its machine without a leader for any time. */
+export function isNeverFenced(state: ClusterState, unit: string): boolean {
+  const placement = state.placements.get(unit);
+  return placement?.exclusive === true && isEndless(leaseDelayMs(state, placement));
+}
+
+/** Whether the machine has an endless hold that has not been revoked. */
+export const hasEndlessHold = ({ hold }: MachineRecord): boolean => hold?.untilCs === endlessMs / 10;
+
+/** Whether the machine has a hold whose end it has yet to acknowledge. */
+export const hasObsoleteHold = ({ maintenance }: ClusterState, machine: MachineRecord): boolean =>
+  machine.hold !== undefined && machine.hold.maintenance !== maintenance?.id && !hasEndlessHold(machine);
+
 /** The hold that renewals carry. */
-export const currentHold = (
-  { maintenance }: ClusterState,
-  { hold, bootId }: MachineRecord,
-): Hold | undefined =>
-  hold && hold.maintenance === maintenance?.id && hold.bootId === bootId ? hold : undefined;
+export const currentHold = (state: ClusterState, machine: MachineRecord): Hold | undefined =>
+  machine.hold?.bootId === machine.bootId && !hasObsoleteHold(state, machine) ? machine.hold : undefined;
 
 /** Whether the machine has acknowledged that it keeps its units until the end of the maintenance. */
 export function isHolding(state: ClusterState, machine: MachineRecord): boolean {
   const hold = currentHold(state, machine);
-  return hold?.isAcknowledged === true && hold.until === state.maintenance?.until;
+  return (
+    hold?.isAcknowledged === true && (hasEndlessHold(machine) || hold.until === state.maintenance?.until)
+  );
 }
 
 /** Begins a maintenance, or changes its end. A duration of 0 ends it. */
@@ -159,7 +178,8 @@ function grantHold(ctx: ApplyContext, { machine: id, terms }: { machine: string;
   const { machines, maintenance } = ctx.state;
   const machine = machines.get(id);
   const before = machine?.hold?.bootId === terms.bootId ? machine.hold.latestCs : 0;
-  if (machine?.bootId !== terms.bootId || maintenance?.id !== terms.maintenance || terms.latestCs < before)
+  const hasEnded = terms.maintenance !== 0 && terms.maintenance !== maintenance?.id;
+  if (machine?.bootId !== terms.bootId || hasEnded || terms.latestCs < before)
     return refused("stale-decision", `the maintenance state of machine ${id} has changed`);
   machines.set(id, { ...machine, hold: { ...terms, grant: ++ctx.state.generation } });
   ctx.changes.machines.add(id);

@@ -38,7 +38,7 @@ export type Definition = Pick<UnitRecord, "text" | "hash" | "files">;
  * - `up`: the leader renews its lease.
  * - `draining`: it is shutting down, and its units are moving away.
  * - `suspect`: its lease is no longer renewed.
- * - `lost`: its lease has provably expired, or it is powered off.
+ * - `lost`: its lease has provably expired, or it is powered off. Units that are still placed there may be running.
  */
 export type MachineStatus = "enrolled" | "up" | "draining" | "suspect" | "lost";
 
@@ -78,7 +78,7 @@ export interface MachineRecord extends Enrolment {
   readonly leaseInForce: LeaseParameters;
   /** A lease other than the renewed one that may still be in force there. */
   readonly granted: Granted | null;
-  /** The long lease of a maintenance, for as long as it may be in force there. */
+  /** The long lease of a maintenance or of a small cluster, for as long as it may be in force there. */
   readonly hold?: Hold | undefined;
   /** The fencing device. It contains secrets, so no view, event or message may show it in full. */
   readonly fence: FenceDevice | null;

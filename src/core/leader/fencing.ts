@@ -16,9 +16,10 @@ import {
   lossesByDevice,
   type TakeoverTask,
 } from "./decisions/machine-loss.ts";
+import type { Controller } from "./hooks.ts";
 import { silenceOf } from "./machines/contact.ts";
 import { resultOf } from "./propose.ts";
-import { agreeOn, type Concern, createQueue, type Part } from "./queue.ts";
+import { agreeOn, type Concern, createQueue } from "./queue.ts";
 
 // Ends the uncertainty about an unreachable machine, so that its exclusive units may start elsewhere. A machine is in one of
 // these states, which decisions/machine-loss.ts decides between:
@@ -347,14 +348,16 @@ async function proposeLosses(
   return answers;
 }
 
-/** Grants each machine its hold during a maintenance, and ends the maintenance on time. */
-export function followMaintenance(context: LeaderContext): Part {
-  const grant = agreeOn(context, (now, id) => decideHold(now, id, context.controllers.get(id)?.link));
+/** Grants each machine its hold, and ends a maintenance on time. */
+export function followHolds(context: LeaderContext): Controller {
+  const grant = agreeOn(context, (now, id) =>
+    decideHold(now, id, context.controllers.get(id)?.link, context.voters()),
+  );
   const holds = createQueue(context, grant);
   const expiry = createQueue(context, agreeOn(context, decideMaintenanceEnd));
   return {
-    look: (machines) => {
-      holds.look(machines);
+    look: (keys, subject) => {
+      holds.look(subject === "members" ? context.view.state.machines.keys() : keys);
       expiry.look(["maintenance"]);
     },
     end: () => {

@@ -10,13 +10,7 @@ import { createContext, type LeaderContext, type LeaderOptions } from "./context
 import { takeoverInMs } from "./decisions/machine-loss.ts";
 import { decideCapacity } from "./decisions/reports.ts";
 import { followFailovers } from "./failed-starts.ts";
-import {
-  createFencing,
-  type Fencing,
-  findSignOfLife,
-  followMaintenance,
-  takeOverLostMachines,
-} from "./fencing.ts";
+import { createFencing, type Fencing, findSignOfLife, followHolds, takeOverLostMachines } from "./fencing.ts";
 import { followChanges } from "./follow-changes.ts";
 import type { Controller, ControllerDefinition, ControllerHooks, WatchSubject } from "./hooks.ts";
 import { type MachineController, syncControllers } from "./machines/controller.ts";
@@ -77,7 +71,7 @@ const coreControllers: readonly ControllerDefinition[] = [
   { name: "plannedMoves", create: createPlannedMoves },
   { label: "failovers", watches: ["units"], create: followFailovers },
   { label: "departures", watches: ["units"], create: followDepartures },
-  { label: "maintenanceMode", watches: ["machines"], create: followMaintenance },
+  { label: "maintenanceMode", watches: ["machines", "members"], create: followHolds },
   {
     label: "takeovers",
     watches: ["machines"],

@@ -42,6 +42,10 @@ export const pauseMaxMs = 15 * 60_000;
 export const ttlMaxMs = 60_000;
 export const failoverDelayMaxMs = 3_600_000;
 export const maintenanceMaxMs = 24 * 3_600_000;
+/** The length of an endless hold or delay (rule 27). JSON has no infinity, so it is 317 years. */
+export const endlessMs = 9_999_999_999_000;
+/** Whether a span or a monotonic time was computed from `endlessMs`. */
+export const isEndless = (ms = 0): boolean => ms > endlessMs / 2;
 
 const bounds = {
   ttlMs: [1_000, ttlMaxMs],
@@ -69,9 +73,10 @@ export function leaseParameters(
     return isGood ? [] : [`${name} is ${value}, but must be an integer from ${least} to ${most}`];
   });
   const { failoverDelayMs = 0 } = lease;
-  if (failoverDelayMs < 0 || failoverDelayMs > failoverDelayMaxMs || failoverDelayMs % 1000 !== 0)
+  const isTooLong = failoverDelayMs > failoverDelayMaxMs && failoverDelayMs !== endlessMs;
+  if (failoverDelayMs < 0 || isTooLong || failoverDelayMs % 1000 !== 0)
     faults.push(
-      `the failover delay is ${failoverDelayMs} ms, but must be a whole number of seconds up to 1 h`,
+      `the failover delay is ${failoverDelayMs} ms, but must be a whole number of seconds up to 1 h, or ${endlessMs} for infinity`,
     );
   if (lease.rebootAfterMs < lease.unmountAfterMs + guardTickMs)
     faults.push(

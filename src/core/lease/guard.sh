@@ -4,12 +4,12 @@ case $me in a) peer=b ;; *) peer=a ;; esac
 for ROOT in /sys/fs/cgroup/unified /sys/fs/cgroup; do [ -e $ROOT/cgroup.controllers ] && break; done
 SLICE=$ROOT/$SLICE_NAME PEER=$ROOT/flotilla-guard@$peer$class.service
 exec {script}<"$0" 2>/dev/null              # what is missing is missing: a message at every tick helps nobody
-dl=0 over=0 end=0 asked=0 looked=0 spared=0 respite=200 starter= starter_ends=0 known= listed= mounts=() there=() copies= release=
+dl=0 over=0 end=0 asked=0 looked=0 spared=0 respite=200 starter= starter_ends=0 known= listed= mounts=() there=() copies= release= fenced_at= fenced_gates=()
 
 load() {                                   # missing, torn, garbage or absurd: what was known before stays in force
   local d= more= f m c= e= s=
   read -r d more <$D/deadline && [[ "$d ${more:=0}" =~ ^[0-9]{1,15}\ [0-9]{1,7}$ ]] && ((10#$d <= now + FURTHEST)) &&
-    dl=$((10#$d + 10#$more))               # more: a failover delay, and the rest of a maintenance
+    dl=$((10#$d + (10#$more == NEVER ? ENDLESS : 10#$more))) # more: a failover delay, and the rest of a maintenance
   set -- $D/mounts/*
   if [ "$*" != "$listed" ] && [ -d $D/mounts ]; then # the name of a mount unit says where it is mounted: the same names, the same mounts
     listed=$* mounts=()
@@ -186,6 +186,8 @@ finish() {
   over=0
   : >$D/fence.$me >$D/copies.$me >$D/unmounting.$me
   echo 0 >$SLICE/cgroup.freeze
+  if ((${#fenced_gates[@]})); then explain_fence & fi
+  fenced_gates=()
 }
 
 holders() {                                # who has any of these paths open, or what is below: one search for all
@@ -254,6 +256,7 @@ begin() {
   postponable_until=$((end + POSTPONE))
   set -- $D/placed/*                       # a machine on which nothing exclusive may run is not rebooted for being slow
   { { [ -e "$1" ] || exclusive_left; } && last_resort; } &
+  [[ $1 != *\* ]] && ((dl > 0 && dl <= now)) && fenced_at=$dl fenced_gates=("$@")
   echo "lease over ($dl), fencing"
   echo 1 >$D/searching.$me
   end_escapes &

@@ -25,5 +25,6 @@ T=${leaseTarget} OVERDUE=${overdueMs / 1000} POSTPONE=${centiseconds(postponemen
 ${commonScript}
 ${escapeFunctions()}
 ${shellScript("core/lease/postponement.sh")}
+${shellScript("core/lease/explanation.sh")}
 ${shellScript("core/lease/guard.sh")}`;
 }

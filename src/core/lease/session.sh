@@ -84,7 +84,7 @@ registered() {
 }
 
 classes=("")                               # the default one, then each FailoverDelay= in seconds
-for f in $D/delay-*s; do [[ $f =~ -([0-9]{1,4})s$ ]] && classes+=(${BASH_REMATCH[1]}); done
+for f in $D/delay-*s; do [[ $f =~ -([0-9]{1,10})s$ ]] && classes+=(${BASH_REMATCH[1]}); done
 enter() {                                  # class $1: its directory C and its slice S
   C=$D S=$SLICE_NAME
   [ ! "$1" ] || C=$D/delay-$1s S=${SLICE_NAME%.*}.$1s.slice
@@ -96,7 +96,7 @@ for f in $UNITS/*.d/zz-flotilla.conf; do [ -e "$f" ] && f=${f%.d/*} && echo "uni
 for class in "${classes[@]}"; do
   enter $class
   # This cluster knows nothing of the delays and the maintenance of the one that is given up, and counts on a planned pause.
-  if [ "$given_up" ] && read -r at more <$C/deadline && [[ "$at $more" =~ ^[1-9][0-9]*\ [1-9][0-9]*$ ]] && ((at + more > now + PAUSE)); then
+  if [ "$given_up" ] && read -r at more <$C/deadline && [[ "$at $more" =~ ^[1-9][0-9]*\ [1-9][0-9]*$ ]] && ((more == NEVER || at + more > now + PAUSE)); then
     echo $((now + PAUSE)) >$C/deadline || die write
   fi 2>/dev/null
   [[ ! -s $C/valid && (-s $C/fence.a || -s $C/fence.b) ]] && echo "fencing 1"
@@ -125,19 +125,21 @@ unit() { ((${#1} <= 255)) && [[ $1 =~ ^[A-Za-z0-9:_.\\@-]+\.[a-z]{4,9}$ ]]; } # 
 path() { [[ $1 =~ ^/[^][*?\\[:cntrl:]]*$ ]]; } # no character that find or mountinfo would write differently
 renew() {                                  # BOOT DEADLINE DELAY HOLD: each class gets its delay after the later of both instants
   local class more
-  [[ "$2 $3 $4" =~ ^[0-9]{1,15}\ [0-9]{1,6}\ [0-9]{1,15}$ ]] || return
+  [[ "$2 $3 $4" =~ ^[0-9]{1,15}\ [0-9]{1,12}\ [0-9]{1,15}$ ]] || return
+  ((${#3} <= 6 || 10#$3 == ENDLESS)) || return
   if [ "$1" != "$boot" ]; then answer=boot; return; fi
-  if ((10#$2 > now + FURTHEST || 10#$4 > now + LONGEST_HOLD)); then answer=far; return; fi
+  if ((10#$2 > now + FURTHEST || 10#$4 > now + LONGEST_HOLD && 10#$4 != ENDLESS)); then answer=far; return; fi
   for class in "${classes[@]}"; do
     enter $class
     more=$(((10#$4 > 10#$2 ? 10#$4 - 10#$2 : 0) + (${#class} ? class * 100 : 10#$3)))
+    ((more > ENDLESS / 2)) && more=$NEVER
     ((more)) && more=" $more" || more=     # guards of earlier versions read a single number
     echo $((10#$2))$more >$C/deadline || die write
   done
   answer=ok
 }
 add_class() {                              # renewals cover it from now on, and in later sessions
-  [[ $1 =~ ^(0|[1-9][0-9]{0,3})$ ]] || return
+  [[ $1 =~ ^(0|[1-9][0-9]{0,3})$ || ${1}00 == "$ENDLESS" ]] || return
   enter $1
   [ -d $C/setups ] || mkdir -p $C/placed $C/mounts $C/outside $C/setups || die write
   [[ " ${classes[*]} " == *" $1 "* ]] || classes+=($1)

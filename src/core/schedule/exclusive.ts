@@ -1,6 +1,7 @@
 // Which units are exclusive, which resources they hold, and how long their failover is delayed.
 
 import type { Placement } from "../cluster/state.ts";
+import { isEndless, type LeaseParameters } from "../lease/bound.ts";
 import type { DelayClass } from "../lease/paths.ts";
 import { isDevice } from "../unit/mount.ts";
 import type { Unit } from "../unit/unit.ts";
@@ -91,24 +92,32 @@ export function isPlacedAs(view: View, { unit, exclusive, resources, delayS }: P
 }
 
 /** Keyed by group. The catalog creates new group lists whenever a unit changes, which invalidates this cache. */
-const delayClasses = new WeakMap<readonly string[], DelayClass>();
+const delayClasses = new WeakMap<readonly string[], { lease: LeaseParameters; delayS: DelayClass }>();
 
 /** The longest delay among the units of a group, because they fail over together. */
 export function delayClassOf(view: View, name: string): DelayClass {
   const group = view.catalog.group(name);
-  if (!delayClasses.has(group)) {
+  const { lease } = view.state;
+  if (delayClasses.get(group)?.lease !== lease) {
     const delays = group.flatMap((unit) => ownDelayS(view, unit) ?? []);
-    delayClasses.set(group, delays.length === 0 ? undefined : Math.max(...delays));
+    delayClasses.set(group, { lease, delayS: delays.length === 0 ? undefined : Math.max(...delays) });
   }
-  return delayClasses.get(group);
+  return delayClasses.get(group)?.delayS;
 }
 
 function ownDelayS({ catalog, state }: View, name: string): number | undefined {
   const [unit, record] = [catalog.get(name), state.units.get(name)];
+  if (isEndless(state.lease.failoverDelayMs)) return unit?.flotilla.failoverDelayS;
   return (
     unit?.flotilla.failoverDelayS ??
     (unit && record && firstAnswer((hooks) => hooks.defaultDelayS?.(unit, record)))
   );
+}
+
+/** The delay after which the unit fails over by itself; 0 if it never does, because there is then nothing to wait for. */
+export function automaticDelayMs(view: View, name: string): number {
+  const delayMs = failoverDelayMs(view, name);
+  return isEndless(delayMs) ? 0 : delayMs;
 }
 
 /** The delay of the unit's failover beyond the lease bound. An exclusive unit keeps the delay with which it was placed. */

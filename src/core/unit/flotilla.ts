@@ -1,6 +1,7 @@
 import { FlotillaError } from "../../util/error.ts";
 import { hooksOf, indexInOrder } from "../feature.ts";
 import { firstFormat, introducedIn } from "../format.ts";
+import { endlessMs } from "../lease/bound.ts";
 import { fileMode, isFileName } from "./attachment.ts";
 import { type Assignment, positionIn } from "./file.ts";
 import type { OptionHooks } from "./hooks.ts";
@@ -231,16 +232,21 @@ export const coreOptions: readonly FlotillaOption[] = [
   {
     name: "FailoverDelay",
     value: "TIME",
-    example: "FailoverDelay=30s (at most 1h)",
+    example: "FailoverDelay=30s (at most 1h, or infinity)",
     format: 8,
     isForPlacement: true,
     meaning:
       "The unit keeps running, with its mounts and addresses, through a network partition or a loss of quorum of up to this " +
-      "length, and its failover is delayed by that time plus a margin for clock drift. A fencing device or a reboot of the machine ends the wait early. A group " +
+      "length, and its failover is delayed by that time plus a margin for clock drift. A fencing device or a reboot of the machine ends the wait early. " +
+      "With infinity, the lease never stops the unit, and flotillactl machine confirm-dead fails it over. A group " +
       "uses the longest delay among its units; its exclusive units restart when that changes. Default: failover_delay in " +
-      "cluster.toml; if that is not set, up to 30s for a service with Data= (22s with the lease that init writes), and 0 for " +
+      "cluster.toml; if that is not set, up to 30s for a service with Data= (22s with the standard lease), and 0 for " +
       "DataStandby=sync and all others.",
-    read: (ctx) => ({ failoverDelayS: readOption(ctx, "FailoverDelay", parseFailoverDelay) }),
+    read: (ctx) => {
+      const failoverDelayS = readOption(ctx, "FailoverDelay", parseFailoverDelay);
+      const format = failoverDelayS === endlessMs / 1000 ? introducedIn["endless-holds"] : firstFormat;
+      return { failoverDelayS, format };
+    },
   },
   {
     name: "After",

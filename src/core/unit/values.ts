@@ -1,5 +1,7 @@
 // The syntax of values in unit files: booleans, words, sizes, time spans, paths and ports.
 
+import { endlessMs, isEndless } from "../lease/bound.ts";
+
 /** A boolean as systemd writes them (parse_boolean()); undefined if it is none. */
 export function parseBoolean(text: string): boolean | undefined {
   if (/^(1|yes|y|true|t|on)$/i.test(text)) return true;
@@ -125,11 +127,16 @@ export function formatTimeSpan(ms: number): string {
   return `${Math.floor(ms / (unitMs.get(unit) ?? 1))} ${unit}`;
 }
 
-/** A failover delay in seconds, rounded up; undefined if it is invalid or longer than an hour. */
+/** A failover delay in seconds, rounded up; undefined if it is invalid, or finite and longer than an hour. */
 export function parseFailoverDelay(text: string): number | undefined {
+  if (text === "infinity") return endlessMs / 1000;
   const seconds = Math.ceil((parseTimeSpan(text) ?? Number.NaN) / 1000);
   return seconds <= 3600 ? seconds : undefined;
 }
+
+/** The inverse of `parseFailoverDelay`, from milliseconds. */
+export const formatFailoverDelay = (ms: number, suffix = "s"): string =>
+  isEndless(ms) ? "infinity" : `${ms / 1000}${suffix}`;
 
 /**
  * A path as systemd's path_simplify() leaves it: no repeated slashes, no `.` components, no slash at the end.

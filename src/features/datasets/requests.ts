@@ -15,6 +15,7 @@ import type {
 } from "../../core/leader/requests/hooks.ts";
 import { proposeInTurn, type RequestContext } from "../../core/leader/requests/requests.ts";
 import { notSeparately } from "../../core/leader/requests/submit.ts";
+import { isEndless } from "../../core/lease/bound.ts";
 import { addedWaitS } from "../../core/lease/tolerance.ts";
 import { isRunning } from "../../core/reconcile/plan.ts";
 import type { Catalog } from "../../core/schedule/catalog.ts";
@@ -458,7 +459,7 @@ function warningsOfDelay(view: View, { name }: Unit): UnitWarning[] {
   if (!isRestored(view, name)) return [];
   const [delayMs, limitMs] = [failoverDelayMs(view, name), maxDataLossMs(view, name)];
   const leaseMs = view.state.lease.ttlMs + view.state.lease.graceMs;
-  if (limitMs === 0 || delayMs + leaseMs < limitMs) return [];
+  if (limitMs === 0 || isEndless(delayMs) || delayMs + leaseMs < limitMs) return [];
   const message = `the failover delay of ${delayMs / 1000} s and the lease of ${leaseMs / 1000} s use up the data loss limit of ${limitMs / 1000} s, so a failover will wait for flotillactl data accept-loss; lower FailoverDelay= or raise MaxDataLoss=`;
   return [{ line: 1, message }];
 }

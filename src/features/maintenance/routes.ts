@@ -25,7 +25,7 @@ import {
 } from "../../api/routes/leading.ts";
 import { json, route } from "../../api/server/route.ts";
 import { directoriesLeft, leftBehindField } from "../../api/views/machine.ts";
-import { isHolding } from "../../core/cluster/leases.ts";
+import { hasObsoleteHold, isHolding } from "../../core/cluster/leases.ts";
 import { nameMachines } from "../../core/cluster/machine-names.ts";
 import type { MachineRecord } from "../../core/cluster/state.ts";
 import { untilObserved } from "../../core/leader/first-observation.ts";
@@ -426,7 +426,7 @@ function viewMaintenance(leading: Leading): MaintenanceAnswer {
       .map((machine) => ({
         machine: refer(machine),
         isConnected: controllers.get(machine.id)?.phase === "ready",
-        isHolding: maintenance ? isHolding(view.state, machine) : machine.hold !== undefined,
+        isHolding: maintenance ? isHolding(view.state, machine) : hasObsoleteHold(view.state, machine),
         takeoverInMs: takeoverInMs(machine.id) ?? null,
       })),
   };

@@ -32,6 +32,7 @@ import { viewHistory } from "../../api/routes/placement.ts";
 import { route } from "../../api/server/route.ts";
 import { viewCluster } from "../../api/views/cluster.ts";
 import { nameReason, viewUnit } from "../../api/views/unit.ts";
+import { isNeverFenced } from "../../core/cluster/leases.ts";
 import { nameMachines } from "../../core/cluster/machine-names.ts";
 import type { ClusterState, MachineRecord } from "../../core/cluster/state.ts";
 import { hostOf } from "../../core/raft/address.ts";
@@ -294,9 +295,10 @@ function viewGroup(
 }
 
 /** Without a quorum, no lease is renewed. */
-const exclusiveElsewhere = ({ placements, units }: ClusterState, machine: string): string[] =>
-  [...placements.values()].flatMap((placement) => {
-    const runs = placement.exclusive && units.get(placement.unit)?.desired === "launched";
+const exclusiveElsewhere = (state: ClusterState, machine: string): string[] =>
+  [...state.placements.values()].flatMap((placement) => {
+    if (isNeverFenced(state, placement.unit)) return [];
+    const runs = placement.exclusive && state.units.get(placement.unit)?.desired === "launched";
     return runs && placement.machine !== machine ? [placement.unit] : [];
   });
 

@@ -8,6 +8,7 @@ import type { Connection } from "../../core/machine/ssh/ssh.ts";
 import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { parseUnitWith, type Unit } from "../../core/unit/unit.ts";
+import { formatFailoverDelay } from "../../core/unit/values.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { faultsIn } from "../../util/faults.ts";
 import { scriptVersion, shellScript } from "../../util/shell-script.ts";
@@ -142,7 +143,9 @@ export function primaryUnitsFor({ flotilla, attachments }: Unit): Unit[] {
     ...(backups.length > 0 ? [`Requires=${derivedNames(singleServiceOf(template)).timer}`] : []),
     "\n[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/true",
     "\n[X-Flotilla]\nExclusive=yes",
-    ...(flotilla.failoverDelayS === undefined ? [] : [`FailoverDelay=${flotilla.failoverDelayS}s`]),
+    ...(flotilla.failoverDelayS === undefined
+      ? []
+      : [`FailoverDelay=${formatFailoverDelay(flotilla.failoverDelayS * 1000)}`]),
     ...addresses.map(({ ip, prefixLength, card = "" }) => `Address=${ip}/${prefixLength} ${card}`.trimEnd()),
     ...(addressHook && hook.length > 0 ? [`AddressHook=${formatAddressHook(addressHook)}`] : []),
   ];

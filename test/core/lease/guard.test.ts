@@ -34,6 +34,18 @@ test("without an answer, or without time for another guard, this one stays at it
   assert.is(saysOn(job("restart"), 1040), "no 1000");
 });
 
+test("an endless lease has not expired ten years after its last renewal", () => {
+  const isValid = (addition: number): boolean => {
+    const script = `D=$(mktemp -d); trap 'rm -r $D' EXIT; echo 1000 ${addition} >$D/deadline; : >$D/epoch
+${/^NEVER=.*$/m.exec(guardScript(defaultLease))?.[0]} now=${10 * 365 * 8_640_000}
+${functionOf("load")}
+load; echo $((now < dl))`;
+    return execFileSync("bash", ["-c", script], { encoding: "utf8" }) === "1\n";
+  };
+  assert.ok(isValid(9_999_999));
+  assert.not.ok(isValid(9_000_000));
+});
+
 test("only where something exclusive may run does the last resort wait for the end of a lease", () => {
   const resorts = (gates: string, left: string): boolean => {
     const script = `D=$(mktemp -d); trap 'rm -r $D' EXIT; mkdir $D/placed

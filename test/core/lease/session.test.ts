@@ -237,6 +237,26 @@ test("a renewal gives each delay class its own deadline, after the hold if that 
   for (const text of deadlines()) assert.ok(Number(text) <= uptimeCs() + 90_000, text);
 });
 
+test("an endless hold or delay is marked in the deadline, until a renewal without it or an adoption", async () => {
+  const session = connect("c1", "1", "1");
+  await session.hello();
+  assert.is(await answer(session, "class 10000"), "bad");
+  assert.is(await answer(session, "class 9999999999"), "ok");
+  const deadlines = () =>
+    ["", "/delay-9999999999s"].map((part) => readFileSync(`${run}${part}/deadline`, "utf8"));
+  for (const [additions, expected] of [
+    ["0 999999999900", "1 9999999\n"],
+    ["", "1\n"],
+    ["999999999900 0", "1 9999999\n"],
+  ]) {
+    assert.is(await answer(session, `renew ${boot()} 1 ${additions}`), "ok");
+    assert.equal(deadlines(), [expected, "1 9999999\n"]);
+  }
+  assert.is(await answer(session, `renew ${boot()} 1 9999999 0`), "bad");
+  await connect("c2", "1", "1", "c1").hello();
+  for (const text of deadlines()) assert.ok(Number(text) <= uptimeCs() + 90_000, text);
+});
+
 test("a unit has a gate in one delay class only, and leaves nothing behind in another", async () => {
   const session = connect("c1", "1", "1");
   await session.hello();

@@ -1,11 +1,20 @@
 import type { CommandOf, Decision, Held } from "../../cluster/command.ts";
-import { currentHold } from "../../cluster/leases.ts";
+import { currentHold, type Hold, hasEndlessHold, hasObsoleteHold } from "../../cluster/leases.ts";
 import { isObeying } from "../../cluster/machines.ts";
 import type { ClusterState, MachineRecord, Placement } from "../../cluster/state.ts";
 import { supports } from "../../format.ts";
-import { maintenanceMaxMs, safeTakeoverAt, takeoverAfter, waitFor } from "../../lease/bound.ts";
+import {
+  endlessMs,
+  isEndless,
+  maintenanceMaxMs,
+  safeTakeoverAt,
+  takeoverAfter,
+  waitFor,
+} from "../../lease/bound.ts";
 import type { Proof } from "../../lease/proof.ts";
 import type { Registration } from "../../machine/link.ts";
+import { hostOf } from "../../raft/address.ts";
+import type { ClusterMember } from "../../raft/consensus.ts";
 import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
 import { failoverDelayMs, isExclusive, localData } from "../../schedule/exclusive.ts";
 import type { View } from "../../schedule/view.ts";
@@ -32,26 +41,47 @@ export function decideHold(
   now: Situation,
   id: string,
   link: Pick<Registration, "reading" | "inventory"> | undefined,
+  voters: readonly ClusterMember[],
 ): Verdict<Decision> {
-  const { state } = now.view;
-  const [machine, leftMs] = [state.machines.get(id), maintenanceLeftMs(now)];
-  if (!state.maintenance || leftMs === 0 || !link || !machine?.isExclusiveCapable || !isObeying(machine))
-    return {};
-  const { id: maintenance, until } = state.maintenance;
-  if (currentHold(state, machine)?.until === until) return {};
+  const machine = now.view.state.machines.get(id);
+  if (!link || !machine?.isExclusiveCapable || !isObeying(machine)) return {};
   const { bootId } = link.inventory;
   const { machineCs } = link.reading;
-  const untilCs = machineCs + Math.floor(leftMs / 10);
-  const latestCs = Math.max(untilCs, machine.hold?.bootId === bootId ? machine.hold.latestCs : 0);
-  const terms = { maintenance, until, bootId, untilCs, latestCs, termMs: (latestCs - machineCs) * 10 };
+  const next = nextHold(now, machine, machineCs, voters);
+  if (!next) return {};
+  const latestCs = Math.max(next.untilCs, machine.hold?.bootId === bootId ? machine.hold.latestCs : 0);
+  const terms = { ...next, bootId, latestCs, termMs: Math.max(0, (latestCs - machineCs) * 10) };
   return { task: { kind: "hold", machine: id, terms } };
+}
+
+/** The hold that must replace the machine's present one, if any (lease.md, rules 21 and 26). */
+function nextHold(
+  now: Situation,
+  machine: MachineRecord,
+  machineCs: number,
+  voters: readonly ClusterMember[],
+): Pick<Hold, "maintenance" | "until" | "untilCs"> | undefined {
+  const { state } = now.view;
+  const current = currentHold(state, machine);
+  const isNeededForQuorum = voters.length < 3 && voters.some((voter) => hostOf(voter) === machine.address);
+  if (isNeededForQuorum && supports(state, "endless-holds"))
+    return current && hasEndlessHold(machine)
+      ? undefined
+      : { maintenance: 0, until: 0, untilCs: endlessMs / 10 };
+  const leftMs = maintenanceLeftMs(now);
+  if (!state.maintenance || leftMs === 0)
+    return hasEndlessHold(machine) ? { maintenance: 0, until: 0, untilCs: 0 } : undefined;
+  const { id, until } = state.maintenance;
+  return current?.until === until
+    ? undefined
+    : { maintenance: id, until, untilCs: machineCs + Math.floor(leftMs / 10) };
 }
 
 /** What the machine proves about its hold if it accepts a renewal that is sent now. */
 export function holdAcknowledgement(state: ClusterState, machine: MachineRecord): Decision | undefined {
   const { id, hold } = machine;
   if (!hold) return undefined;
-  const isOver = hold.maintenance !== state.maintenance?.id;
+  const isOver = hasObsoleteHold(state, machine);
   const isNews = isOver || (currentHold(state, machine) && !hold.isAcknowledged);
   return isNews ? { kind: "hold-acknowledged", machine: id, grant: hold.grant, isOver } : undefined;
 }
@@ -97,20 +127,24 @@ export function decideTakeover(now: Situation, id: string): Verdict<TakeoverTask
     since: bound.since,
     waitedMs: Math.round(now.nowMs - bound.fromMs),
   }));
-  if (waits.length === 0) return losses.length === 0 ? {} : { task: { do: "take-over", losses } };
+  const again = waits.length === 0 ? {} : { againMs: Math.min(...waits) };
+  // An endless delay must not postpone what waits for the status `lost`, such as the replacement of standbys. A machine with an
+  // endless hold is alive, because its member is a part of the quorum.
+  if (waits.every(isEndless) && !hasEndlessHold(machine))
+    return losses.length === 0 ? again : { task: { do: "take-over", losses } };
   const partial = losses.flatMap((loss) =>
     loss.held.units.length > 0 ? { ...loss, isPartial: true as const } : [],
   );
-  return partial.length === 0
-    ? { againMs: Math.min(...waits) }
-    : { task: { do: "take-over", losses: partial } };
+  return partial.length === 0 ? again : { task: { do: "take-over", losses: partial } };
 }
 
 /** When a unit may start elsewhere: its delay follows the bound, and the hold if the unit is exclusive (lease.md, rules 19 and 21). */
 function freeAtMs(now: Situation, machine: MachineRecord, bound: Bound, unit: string): number {
   const { hold, leaseInForce, id } = machine;
   const errors = now.clockErrors(machine);
-  const isHeld = hold !== undefined && now.view.state.placements.get(unit)?.exclusive;
+  const { machines, placements } = now.view.state;
+  // The release of a non-exclusive unit from the only machine would just take away its name and routes.
+  const isHeld = hold !== undefined && (placements.get(unit)?.exclusive || machines.size === 1);
   const heldMs = isHeld
     ? takeoverAfter(now.heldSinceMs(id) ?? now.nowMs, leaseInForce, errors, hold.termMs)
     : 0;
@@ -139,14 +173,24 @@ function decideSuspicion(now: Situation, seen: ObservedMachine): Verdict<Takeove
   return suspectAt(contactEndsMs(now, seen), reason);
 }
 
-/** Milliseconds from now until one unit or all units of a suspect machine may be taken over; undefined: it is not suspect. */
+/**
+ * Milliseconds from now until a unit of a suspect machine may be taken over, which may be endless. Without `unit`, until the
+ * last finite wait ends. Undefined: the machine is not suspect.
+ */
 export function takeoverInMs(now: Situation, id: string, unit?: string): number | undefined {
   const machine = awayMachine(now.view, id);
   if (!machine) return undefined;
   const bound = boundOf(now, machine);
   const units = unit === undefined ? [...now.view.placedOn(id)] : [unit];
-  const atMs = Math.max(bound.atMs, ...units.map((one) => freeAtMs(now, machine, bound, one)));
+  const times = units.map((one) => freeAtMs(now, machine, bound, one));
+  const atMs = Math.max(bound.atMs, ...times.filter((ms) => unit !== undefined || !isEndless(ms)));
   return Math.max(maintenanceLeftMs(now), atMs - now.nowMs);
+}
+
+/** Explains an endless wait for a machine, and how to end it. */
+export function whyNoFailover({ hold, name, id }: MachineRecord): string {
+  const cause = isEndless(hold?.termMs) ? "fewer than three members" : "FailoverDelay=infinity";
+  return `no automatic failover with ${cause}; if the machine is powered off, run: flotillactl machine confirm-dead ${name ?? id.slice(0, 8)}`;
 }
 
 /** The machine, if its lease is not renewed at present. */

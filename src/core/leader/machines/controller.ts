@@ -458,7 +458,7 @@ async function installGuards({ context, machineId, link }: PrepareOptions): Prom
 
 /**
  * Stops units that must not run on the machine. Its lease is not renewed before: a unit that does not stop is fenced when the
- * lease ends. Units from another cluster may run without a lease, or in a start that this cluster does not know.
+ * lease ends, if it does. Units from another cluster may run without a lease, or in a start that this cluster does not know.
  */
 async function stopMisplacedUnits(
   { context, machineId, link, observedUnits, settle }: PrepareOptions,

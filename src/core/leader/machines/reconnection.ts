@@ -3,7 +3,7 @@ import { describeError, type FlotillaError } from "../../../util/error.ts";
 import type { MachineRecord } from "../../cluster/state.ts";
 import type { DelayClass } from "../../lease/paths.ts";
 import { isSilence, noFailures, oneMore, reconnectDelayMs } from "../../machine/ssh/budget.ts";
-import { failoverDelayMs } from "../../schedule/exclusive.ts";
+import { automaticDelayMs } from "../../schedule/exclusive.ts";
 import type { View } from "../../schedule/view.ts";
 import type { LeaderContext } from "../context.ts";
 import { lapsedClasses } from "./lease.ts";
@@ -72,4 +72,4 @@ export async function keepConnecting(options: ReconnectionOptions, signal: Abort
 
 const hasDelayedUnits = (view: View, machine: string): boolean =>
   view.state.machines.get(machine)?.status !== "lost" &&
-  [...view.placedOn(machine)].some((unit) => failoverDelayMs(view, unit) > 0);
+  [...view.placedOn(machine)].some((unit) => automaticDelayMs(view, unit) > 0);

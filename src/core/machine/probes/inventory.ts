@@ -66,7 +66,7 @@ export function parseInventory(
     else if (verb === "held") inventory.isHeld = true;
     else if (verb === "fencing") inventory.isFencing = true;
     else if (verb === "fenced" && /^\d{1,9}$/.test(name)) inventory.fences = Number(name);
-    else if (verb === "class" && /^\d{1,4} [01] \d{1,9}$/.test(`${name} ${value}`))
+    else if (verb === "class" && /^\d{1,10} [01] \d{1,9}$/.test(`${name} ${value}`))
       inventory.classes.set(Number(name), { isHeld: value?.[0] === "1", fences: Number(value?.slice(2)) });
     else if (verb === "has" && isNumber(name) && isNumber(value))
       inventory.capacity = { memoryBytes: Number(name) * 1024, cpus: Number(value) };

@@ -8,7 +8,7 @@ import { openSession, type Session } from "../../../cli/session.ts";
 import { awaitsCheck, describeCheck, runCheck } from "../../../cli/units/checks.ts";
 import { basisOf, wasMovedManually } from "../../../cli/units/earlier-sentences.ts";
 import { isProjectService, selectUnit, shortUnitName } from "../../../cli/units/selection.ts";
-import { formatSize, formatTimeSpan } from "../../../core/unit/values.ts";
+import { formatFailoverDelay, formatSize, formatTimeSpan } from "../../../core/unit/values.ts";
 import { describeError } from "../../../util/error.ts";
 import { isProject, otherMembersOf } from "../../containers/commands/compose-project.ts";
 import { inTermsOf } from "../../containers/decisions/compose/hints.ts";
@@ -117,7 +117,7 @@ function explainDetails(answer: CheckedAnswer, journal: readonly string[], nowMs
       : [...explainPlacement(answer), ...explainOtherMachines(answer).map((line) => inTermsOf(unit, line))]),
     ...(unit.failoverDelayMs
       ? [
-          `Failover delay: ${unit.failoverDelayMs / 1000} s. It keeps running through interruptions up to that length.`,
+          `Failover delay: ${formatFailoverDelay(unit.failoverDelayMs, " s")}. It keeps running through interruptions up to that length.`,
         ]
       : []),
     ...(unit.backup

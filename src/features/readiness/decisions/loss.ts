@@ -1,7 +1,7 @@
 import type { MachineRecord } from "../../../core/cluster/state.ts";
-import { decideTakeover, takeoverInMs } from "../../../core/leader/decisions/machine-loss.ts";
+import { decideTakeover, takeoverInMs, whyNoFailover } from "../../../core/leader/decisions/machine-loss.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
-import { electionSlowdown } from "../../../core/lease/bound.ts";
+import { electionSlowdown, isEndless } from "../../../core/lease/bound.ts";
 import { isGlobalLoadedOn, type Refusal, refusals, refuseGlobal } from "../../../core/schedule/constraint.ts";
 import type { Draft, InPieces } from "../../../core/schedule/draft.ts";
 import { choosePlacement, updateStandby } from "../../../core/schedule/schedule.ts";
@@ -51,10 +51,20 @@ export function* simulateLoss(now: Situation, draft: Draft, id: string, hasLeade
     for (const { unit } of loss.held.units) released.add(unit);
   }
   const refused = yield* placeAll(draft, released);
-  const found = groups.map((units, i) => ({ ...prospectOf(view, units, id, refused), takeoverMs: waits[i] }));
+  const found = groups.map((units, i) =>
+    machine && isEndless(waits[i])
+      ? manualFailover(units, machine)
+      : { ...prospectOf(view, units, id, refused), takeoverMs: waits[i] },
+  );
   draft.undo();
   return { takeoverMs: Math.min(lastMs - 1, ...waits), groups: [...found, ...lastCopies] };
 }
+
+const manualFailover = (units: readonly string[], machine: MachineRecord): GroupLoss => ({
+  units,
+  to: undefined,
+  refusals: [{ machine: null, constraint: "FailoverDelay", message: whyNoFailover(machine) }],
+});
 
 function launchedGroupsOn({ state, catalog, placedOn }: View, machine: string): readonly string[][] {
   const here = placedOn(machine);

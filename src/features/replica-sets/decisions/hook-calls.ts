@@ -1,5 +1,5 @@
 import type { Verdict } from "../../../core/leader/queue.ts";
-import { failoverDelayMs } from "../../../core/schedule/exclusive.ts";
+import { automaticDelayMs } from "../../../core/schedule/exclusive.ts";
 import type { HookReport, HookVerb } from "../scripts.ts";
 import type { ReplicaSetRecord } from "../state/replica-sets.ts";
 import { type FollowMethod, followMethod } from "../state/succession.ts";
@@ -122,7 +122,7 @@ function isStuck(now: SetSituation, unit: string): boolean {
   if (own?.report?.role !== "standby" || !primary || connectionOf(now, unit)) return false;
   if (primary.failure !== undefined || primary.report?.isClosed) return false;
   // A primary that is cut off from its standbys is replaced after the delay, and they can then follow as they are.
-  const limitMs = STUCK_MS + failoverDelayMs(now.view, unit);
+  const limitMs = STUCK_MS + automaticDelayMs(now.view, unit);
   return primary.atMs - Math.max(own.sinceMs, own.connectedMs ?? 0, primary.sinceMs) > limitMs;
 }
 
@@ -173,6 +173,6 @@ function permittedRebuild(now: SetSituation, set: ReplicaSetRecord, unit: string
     (isInSync(now, other) && reportOf(now, unit)?.isClosed === true);
   if (isCovered && report && heldByOther >= 0) return needed;
   // The other standby is about to catch up, or to get stuck as well.
-  const isAwaited = isWorking && now.nowMs - sinceMs < 2 * STUCK_MS + failoverDelayMs(now.view, other);
+  const isAwaited = isWorking && now.nowMs - sinceMs < 2 * STUCK_MS + automaticDelayMs(now.view, other);
   return isAwaited ? undefined : "replace";
 }

@@ -5,6 +5,7 @@
 
 import { longestTermMs } from "../../../core/cluster/leases.ts";
 import { supports } from "../../../core/format.ts";
+import { isEndless } from "../../../core/lease/bound.ts";
 import { failoverDelayMs } from "../../../core/schedule/exclusive.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isWanted } from "../../../core/schedule/wanted.ts";
@@ -44,7 +45,7 @@ export function survivorRiskMs(view: View, volume: SyncVolume, seen: Observation
   const riskMs =
     REPORT_MS +
     Math.max(...[primary, secondary ?? primary].map(({ machine }) => unreportedMs(view, unit, machine)));
-  return Number.isFinite(riskMs) ? riskMs : undefined;
+  return isEndless(riskMs) ? undefined : riskMs;
 }
 
 /** For how long a service can run on a machine that cannot report. */

@@ -2,6 +2,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { findProblems } from "../../../../src/api/contract/health.ts";
 import { viewMachine } from "../../../../src/api/views/machine.ts";
+import { decideHold } from "../../../../src/core/leader/decisions/machine-loss.ts";
+import { endlessMs } from "../../../../src/core/lease/bound.ts";
 import { wantedOn } from "../../../../src/core/reconcile/wanted.ts";
 import { failoverDelayMs } from "../../../../src/core/schedule/exclusive.ts";
 import { noteDeparture } from "../../../../src/features/datasets/state/dataset.ts";
@@ -28,6 +30,30 @@ test("new data get a delay that fits their loss limit, unless the cluster has a 
   // New data wait for the machines, which reconnect after that change.
   const [delayS] = await Promise.all([delayOf("b.service", withData()), pass(6_000)]);
   assert.is(delayS, 7);
+});
+
+test("an endless default also covers data that were declared before, but not a unit's own delay", async () => {
+  const { start, leader, requests, pass, replica } = await leading("m1", "m2");
+  await start({ "db.service": withData(), "own.service": service("Exclusive=yes", "FailoverDelay=5s") });
+  const { machine } = replica.state.placements.get("db.service");
+  await requests.setLease({ failoverDelayMs: endlessMs }, "endless");
+  await pass(120_000);
+  assert.is(failoverDelayMs(leader.view, "db.service"), endlessMs);
+  assert.is(replica.state.placements.get("db.service").machine, machine);
+  assert.is(failoverDelayMs(leader.view, "own.service"), 5_000);
+});
+
+test("nothing is endless until every member is upgraded", async () => {
+  const { start, leader, requests, replica } = await leading("m1");
+  const link = leader.controllers.get("m1").link;
+  const voters = [{ address: `${replica.state.machines.get("m1").address}:7400` }];
+  const { task } = decideHold(leader.situation(), "m1", link, voters);
+  assert.equal(decideHold(leader.situation(), "m1", link, [{ address: "elsewhere:7400" }]), {});
+  replica.state.format = 14;
+  assert.equal(decideHold(leader.situation(), "m1", link, voters), {});
+  assert.is((await leader.propose(task)).code, "format-too-low");
+  assert.match(await requests.setLease({ failoverDelayMs: endlessMs }, "endless").catch(String), "format 15");
+  assert.match(await start({ "a.service": service("FailoverDelay=infinity") }).catch(String), "format 15");
 });
 
 test("a longer lease shortens the delay of new data by as much, and no later lease changes that", async () => {

@@ -3,7 +3,7 @@ import { edit, type Mutant, ofScene, planted, violations } from "./mutant.ts";
 const takeover = "core/leader/decisions/machine-loss.ts";
 const interrupted = /interrupted: \S+ was restarted/;
 
-/** Against FailoverDelay= and maintenance: lease.md, rules 19 to 23. */
+/** Against FailoverDelay= and maintenance: lease.md, rules 19 to 23, 26 and 27. */
 export const delayMutants: Readonly<Record<string, Mutant>> = {
   "delay-not-counted": ofScene(
     "blips",
@@ -50,7 +50,7 @@ export const delayMutants: Readonly<Record<string, Mutant>> = {
     edit("lease.md 21: a hold covers the longer one that it replaces", violations.longLease, [
       "core/leader/decisions/machine-loss.ts",
       "(latestCs - machineCs)",
-      "(untilCs - machineCs)",
+      "(next.untilCs - machineCs)",
     ]),
   ),
   "hold-ends-unheard": ofScene(
@@ -69,6 +69,38 @@ export const delayMutants: Readonly<Record<string, Mutant>> = {
       ["core/leader/fencing.ts", "state.maintenance || ", ""],
       ["core/cluster/machines.ts", "if (ctx.state.maintenance) return inMaintenance;", ""],
     ),
+  ),
+  "small-cluster-fenced": ofScene(
+    "small-cluster",
+    edit("lease.md 26: the machines of one or two voters have an endless hold", interrupted, [
+      takeover,
+      "voters.length < 3",
+      "voters.length < 1",
+    ]),
+  ),
+  "endless-hold-kept": ofScene(
+    "small-cluster",
+    edit("lease.md 26: a third voter ends the hold", /stuck: no failover/, [
+      takeover,
+      "voters.length < 3",
+      "voters.length < 4",
+    ]),
+  ),
+  "endless-hold-ends-unheard": ofScene(
+    "unheard-growth",
+    edit("lease.md 26: a revoked hold counts until the machine has acknowledged that", violations.longLease, [
+      takeover,
+      "(latestCs - machineCs)",
+      "(next.untilCs - machineCs)",
+    ]),
+  ),
+  "endless-delay-released": ofScene(
+    "endless-delay",
+    edit("lease.md 27: the loss of a machine releases no unit with an endless delay", violations.earlyBound, [
+      takeover,
+      "leftMs(unit) <= 0",
+      "leftMs(unit) <= 0 || isEndless(leftMs(unit))",
+    ]),
   ),
   "foreign-hold-kept": ofScene(
     "held-adoption",

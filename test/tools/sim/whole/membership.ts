@@ -10,6 +10,8 @@ export interface Membership {
   isChanging(): boolean;
   /** Adds a member, removes one, lets another lead, or replaces one that has lost its disk. */
   change(): Promise<void>;
+  /** Adds a member, and waits until it votes. */
+  join(name: string): Promise<void>;
 }
 
 const votersMax = 5;
@@ -85,6 +87,7 @@ export function createMembership(
     } else if (voters.length > 2) await loseDisk(one);
   };
   return {
+    join,
     isChanging: () => isChanging,
     change: async () => {
       if (isChanging) return;

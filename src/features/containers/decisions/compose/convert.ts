@@ -228,9 +228,11 @@ function convertGroup(
     else item.refuse("must be IP[/LENGTH] [INTERFACE], such as 192.0.2.50/24");
   }
   writeAddressHook(unit, project);
-  const delayMs = extension.get("failover_delay").duration();
+  const isManual = extension.get("failover_delay").text() === "infinity";
+  if (isManual) unit.add("X-Flotilla", "FailoverDelay", "infinity");
+  const delayMs = isManual ? undefined : extension.get("failover_delay").duration();
   if (delayMs !== undefined && delayMs > 3_600_000)
-    extension.get("failover_delay").refuse("must be at most 1h");
+    extension.get("failover_delay").refuse("must be at most 1h, or infinity");
   if (delayMs !== undefined) unit.add("X-Flotilla", "FailoverDelay", `${Math.ceil(delayMs / 1_000)}s`);
   if (!hasData) {
     for (const key of ["backup", "backup_interval", "standby", "interval", "max_data_loss"])

@@ -5,7 +5,7 @@ import { database, scripted, type Tools } from "./script.ts";
 
 export const withDelay = (unit: UnitText, seconds: number): UnitText => ({
   ...unit,
-  text: `${unit.text}\n[X-Flotilla]\nFailoverDelay=${seconds}s\n`,
+  text: `${unit.text}\n[X-Flotilla]\nFailoverDelay=${seconds === Infinity ? "infinity" : `${seconds}s`}\n`,
 });
 
 const db = withDelay(database(), 20);
@@ -13,7 +13,7 @@ const brief = withDelay(database(), 2);
 const web = withDelay(reachable, 20);
 
 /** Runs `fault`, and objects unless each of the units is still the same process afterwards. */
-async function undisturbed(
+export async function undisturbed(
   tools: Tools,
   units: readonly UnitText[],
   fault: () => Promise<unknown>,
@@ -32,7 +32,7 @@ async function undisturbed(
       tools.world.judge.object(`interrupted: ${unit.name} was restarted`);
 }
 
-async function stopMembers({ members, machines, world, wait }: Tools, forMs: number): Promise<void> {
+export async function stopMembers({ members, machines, world, wait }: Tools, forMs: number): Promise<void> {
   for (const member of members) crashMember(member, world);
   await wait(forMs);
   await Promise.all(members.map((member) => startMember(member, machines, world)));

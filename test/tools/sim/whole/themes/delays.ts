@@ -1,7 +1,9 @@
+import { endlessMs } from "../../../../../src/core/lease/bound.ts";
 import { powerCut, restart, restartOrderly } from "../accidents.ts";
 import { delayThenCut, isolate, loseFor } from "../cutting.ts";
 import { withDelay } from "../scripts/delays.ts";
 import { database } from "../scripts/script.ts";
+import { isLeading, type Stage } from "../stage.ts";
 import type { Theme } from "../theme.ts";
 import { disk, lonely, reachable } from "../units.ts";
 import { adoption } from "./adoption.ts";
@@ -44,6 +46,36 @@ export const delays: Theme = {
       [1, () => operators.move(unit().name, undefined, untilMs)],
     ];
   },
+};
+
+/** Declares that a member runs on one of the machines, which may grant one endless hold and revoke another. */
+async function relocateMember({ members, machines, world: { random, trace } }: Stage) {
+  const consensus = members.find(isLeading)?.running?.consensus;
+  const { id } = machines[Math.floor(random() * machines.length)]!;
+  void consensus?.addLearner(consensus.id, `${id}:7000`).catch((error) => trace(`not relocated: ${error}`));
+}
+
+/** Endless holds and delays come and go under the same faults. */
+export const endless: Theme = {
+  ...delays,
+  members: [1, 2],
+  units: () => [lonely(), disk, withDelay(database(), Infinity), withDelay(reachable, 9)],
+  deeds: (stage, untilMs) => [
+    ...delays.deeds(stage, untilMs),
+    [4, () => relocateMember(stage)],
+    [1, () => stage.operators.setLease({ failoverDelayMs: endlessMs }, untilMs)],
+  ],
+};
+
+/** A restored cluster takes machines whose leases became endless after its snapshot. */
+export const endlessAdoption: Theme = {
+  ...adoption,
+  members: [1],
+  deeds: (stage, untilMs) => [
+    ...adoption.deeds(stage, untilMs),
+    [2, () => relocateMember(stage)],
+    [1, () => stage.operators.setLease({ failoverDelayMs: endlessMs }, untilMs)],
+  ],
 };
 
 /** A restored cluster takes machines that the old one has put into a long maintenance. */
