@@ -1,5 +1,6 @@
 import { careless } from "../scripts/careless.ts";
 import { delayScripts } from "../scripts/delays.ts";
+import { endlessScripts } from "../scripts/endless.ts";
 import { fencingScripts } from "../scripts/fencing.ts";
 import { newLeaderScripts } from "../scripts/new-leader.ts";
 import { recoveryScripts } from "../scripts/recovery.ts";
@@ -16,7 +17,7 @@ import type { Theme } from "../theme.ts";
 import { adoption } from "./adoption.ts";
 import { contents } from "./contents.ts";
 import { data } from "./data.ts";
-import { delays, heldAdoption } from "./delays.ts";
+import { delays, endless, endlessAdoption, heldAdoption } from "./delays.ts";
 import { everything } from "./everything.ts";
 import { fences } from "./fences.ts";
 import { follow } from "./follow.ts";
@@ -43,6 +44,8 @@ export const themes = {
   reboots,
   delays,
   "held-adoption": heldAdoption,
+  endless,
+  "endless-adoption": endlessAdoption,
   replicas: replicaSet("lease"),
   "fast-replicas": replicaSet("standbys"),
   "early-files": earlyFiles,
@@ -51,6 +54,7 @@ export const themes = {
   rollouts,
   repair,
   ...delayScripts,
+  ...endlessScripts,
   ...fencingScripts,
   ...recoveryScripts,
   ...returnScripts,
