@@ -10,9 +10,10 @@ export interface Bench {
   measure(bed: Bed): Promise<void>;
 }
 
-/** The options of the benchmarks that inject network faults. */
+/** The options of the benchmarks that inject faults. */
 export interface Scenario {
   readonly seed: number;
+  readonly faults: readonly string[] | undefined;
   readonly release: string | undefined;
   readonly ttlS: number | undefined;
   readonly roundTripMs: number | undefined;

@@ -7,7 +7,8 @@ import type { Cluster } from "../rig/cluster.ts";
 import { address } from "./address.ts";
 import { apiReads } from "./api.ts";
 import { artifact } from "./artifact.ts";
-import { availability, blackouts, leaseBlackouts } from "./availability/series.ts";
+import { controlPlaneFaults } from "./availability/control-plane.ts";
+import { blackouts, leaseBlackouts, machineFaults } from "./availability/series.ts";
 import type { Bench, Scenario } from "./bench.ts";
 import { blips } from "./blips.ts";
 import { changes } from "./changes.ts";
@@ -50,7 +51,7 @@ const benches: Readonly<Record<string, Bench>> = {
   pause,
   compose,
   postgresql,
-  availability,
+  availability: inTurn(machineFaults, controlPlaneFaults),
   scale,
   start,
   help,
@@ -85,6 +86,8 @@ const parts: Readonly<Record<string, Bench>> = {
   "dataset-sync": syncVolume,
   "postgresql-alone": postgresqlAlone,
   "postgresql-switchover": postgresqlSwitchover,
+  "availability-machines": machineFaults,
+  "availability-control-plane": controlPlaneFaults,
   blackouts,
   "blackouts-lease": leaseBlackouts,
 };
@@ -93,11 +96,12 @@ const USAGE = `usage: just bench [NAME...] [--runs N] [--machines N] [--json] [-
        just bench --record [WORD...]
 Runs benchmarks and prints their figures. Most need root.
   --runs N      number of runs of each benchmark
-  --machines N  size of the cluster (default: 3, or 30 for scale)
+  --machines N  size of the cluster (default: 3; 30 for scale; 1, 2 and 3 for availability)
   --json        print each figure as a line of JSON
   --parts       also print the phases of a measurement
   --record      regenerate the figures of docs/reference/benchmarks.md, or of its commands that contain a WORD
 For availability, blackouts and blackouts-lease:
+  --fault WORD      only the faults of availability whose names contain WORD, such as lockout; repeatable
   --release COMMIT  measure this commit instead of the working tree
   --ttl S           replace the lease that init writes; also for scale, which otherwise has the short lease
   --round-trip MS   between two machines
@@ -111,6 +115,7 @@ const { values: options, positionals } = parseCommandLine(USAGE, {
   options: {
     runs: { type: "string" },
     machines: { type: "string" },
+    fault: { type: "string", multiple: true },
     release: { type: "string" },
     ttl: { type: "string" },
     "round-trip": { type: "string" },
@@ -149,6 +154,7 @@ async function measure(names: readonly string[]): Promise<void> {
   const machines = chosen("machines");
   const scenario: Scenario = {
     seed: chosen("seed") ?? 1,
+    faults: options.fault,
     release: options.release,
     ttlS: amount("ttl"),
     roundTripMs: amount("round-trip"),
@@ -175,6 +181,8 @@ async function measure(names: readonly string[]): Promise<void> {
       report: (...measured) => figures.push(figureOf(...measured)),
       cluster: () => (site ??= openSite(say, machines ?? 3)),
     });
+    if (figures.length === 0 && (options.fault || machines))
+      fail(`${name} has nothing that matches --machines and --fault`);
     if (options.json) for (const figure of figures) console.log(JSON.stringify(figure));
     else console.log(`${formatFigures(figures)}\n`);
   }

@@ -53,7 +53,7 @@ export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
     HEADER,
     ...["restarts", "reboots", "lost writes"].map((name) => [name, highest(name)]),
   ],
-  "bench availability": ({ median }) => [
+  "bench availability-machines": ({ median }) => [
     ["Fault", SERVICES["app-redis"], SERVICES.store, "Its lost writes"],
     ...["starved machine", "saturated link", "reboot", "power cut", "power cut of the leader"].map(
       (fault) => [

@@ -5,6 +5,7 @@ import type { LinkShape } from "../../rig/link.ts";
 import { blackOut, type Machine } from "../../rig/machine.ts";
 import { waitUntil } from "../../rig/process.ts";
 import { throttle } from "../../rig/slow.ts";
+import type { Bed } from "../bench.ts";
 import { untilWriting } from "./outcome.ts";
 import type { Site } from "./site.ts";
 
@@ -12,11 +13,16 @@ export interface Fault {
   readonly kind: string;
   /** No service can be reached for this long, so that is not counted as downtime. */
   readonly blackoutS?: number;
-  readonly bootsVictim?: boolean;
+  /** The machines that boot as a part of the fault. */
+  readonly boots?: "victim" | "others" | "all";
   readonly hitsLeader?: boolean;
   /** Resolves when the fault has ended. */
   inject(site: Site, victim: Machine): Promise<void>;
 }
+
+/** Whether --machines and --fault include this fault on a cluster of this size. */
+export const isSelected = ({ machines, scenario }: Bed, size: number, { kind }: Fault): boolean =>
+  (machines ?? size) === size && (scenario.faults?.some((word) => kind.includes(word)) ?? true);
 
 const PRESSURE_S = 20;
 const REBOOT_LIMIT_MS = 180_000;
@@ -80,7 +86,7 @@ export const saturation = (roundTripMs: number): Fault => ({
 /** Through logind, so that the units can move first. */
 export const reboot: Fault = {
   kind: "reboot",
-  bootsVictim: true,
+  boots: "victim",
   inject: async (_, victim) => {
     const before = victim.bootId();
     await victim.exec("systemd-run", "systemctl", "reboot");
@@ -92,7 +98,7 @@ export const reboot: Fault = {
 /** The machine stays off until its services run elsewhere. */
 export const powerCut: Fault = {
   kind: "power cut",
-  bootsVictim: true,
+  boots: "victim",
   inject: async (site, victim) => {
     await victim.vanish();
     await untilWriting(site);

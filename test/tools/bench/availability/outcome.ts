@@ -20,6 +20,8 @@ export interface Outcome {
   readonly costs: Readonly<Record<string, Cost>>;
   /** Without the boot that is a part of the fault. */
   readonly reboots: number;
+  /** The load average of the host after the recovery. */
+  readonly load: number;
 }
 
 const RECOVERY_LIMIT_MS = 180_000;
@@ -56,7 +58,8 @@ export async function untilRecovered(site: Site): Promise<void> {
 
 /** Waits until every service could fail over, and discards the restarts of the preparation. */
 export async function untilProtected(site: Site): Promise<void> {
-  await retry(() => site.flotillactl("ready"));
+  // Fewer than three machines are never ready for a failover.
+  if (site.cluster.rig.machines.length >= 3) await retry(() => site.flotillactl("ready"));
   await untilRecovered(site);
   for (const [name, writer] of site.services) {
     const { lost } = await retry(writer.audit);
@@ -99,17 +102,20 @@ export async function measureFault(site: Site, fault: Fault, victim: Machine): P
     if (machine === victim) costs["control"] = cost;
   }
   const rebooted = machines.filter((machine, index) => machine.bootId() !== boots[index]);
-  const reboots = rebooted.filter((machine) => !(fault.bootsVictim && machine === victim)).length;
+  const isMeantToBoot = (machine: Machine): boolean =>
+    fault.boots === "all" || fault.boots === (machine === victim ? "victim" : "others");
+  const reboots = rebooted.filter((machine) => !isMeantToBoot(machine)).length;
   const described = Object.entries(costs).map(
     ([name, { downtimeS, restarts, lost }]) =>
       `${name} +${downtimeS.toFixed(1)} s${restarts ? " RESTARTED" : ""}${lost ? ` LOST ${lost}` : ""}`,
   );
   const length = fault.blackoutS ? ` for ${fault.blackoutS} s` : "";
-  const circumstances = `${victim.name}, leader ${leader.name}, load ${loadavg()[0].toFixed(0)}`;
+  const load = Math.round(loadavg()[0]);
+  const circumstances = `${victim.name}, leader ${leader.name}, load ${load}`;
   site.say(`${fault.kind}${length} (${circumstances}): ${described.join(", ")}, ${reboots} reboots`);
-  if (reboots > 0 || (!fault.bootsVictim && Object.values(costs).some(({ restarts }) => restarts > 0)))
+  if (reboots > 0 || (!isMeantToBoot(victim) && Object.values(costs).some(({ restarts }) => restarts > 0)))
     await saveJournals(site, beganMs);
-  return { costs, reboots };
+  return { costs, reboots, load };
 }
 
 export const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
@@ -122,4 +128,9 @@ export function reportOutcomes(report: Report, title: string, outcomes: readonly
     report(`${title}: ${name}, lost writes`, "", [sum(values("lost"))]);
   }
   report(`${title}: reboots`, "", [sum(outcomes.map(({ reboots }) => reboots))], 0);
+  report(
+    `${title}: load`,
+    "",
+    outcomes.map(({ load }) => load),
+  );
 }

@@ -6,6 +6,7 @@ import type { Bed, Bench } from "../bench.ts";
 import {
   blackoutOfAll,
   blackoutOfOne,
+  isSelected,
   packetLoss,
   powerCut,
   powerCutOfLeader,
@@ -23,7 +24,7 @@ import {
   untilProtected,
   untilRecovered,
 } from "./outcome.ts";
-import { machineOf, openSite, type ServiceName, type Site, serviceNames } from "./site.ts";
+import { gatherServices, machineOf, openSite, type ServiceName, type Site, serviceNames } from "./site.ts";
 
 /** A wait before each fault, so that it meets another moment between two renewals. */
 function createPause({ scenario }: Bed, { ttlMs }: Site): () => Promise<void> {
@@ -32,7 +33,7 @@ function createPause({ scenario }: Bed, { ttlMs }: Site): () => Promise<void> {
 }
 
 /** Each fault hits the machine that runs both services. It is the leader only if the fault says so. */
-export const availability: Bench = {
+export const machineFaults: Bench = {
   runs: 1,
   needsMachines: true,
   measure: async (bed) => {
@@ -47,7 +48,8 @@ export const availability: Bench = {
       [reboot],
       [powerCut],
       [powerCutOfLeader],
-    ];
+    ].filter(([fault]) => isSelected(bed, 3, fault));
+    if (kinds.length === 0) return;
     const site = await openSite(bed, ["app-redis", "store"]);
     const pause = createPause(bed, site);
     await untilProtected(site);
@@ -57,8 +59,7 @@ export const availability: Bench = {
       for (const fault of Array.from({ length: bed.runs }, () => faults).flat()) {
         const victim = await retry(async () => {
           const machine = machineOf(site, "store");
-          if (machineOf(site, "app-redis") !== machine)
-            await site.flotillactl("move", "app-redis", machine.name);
+          await gatherServices(site, machine);
           await setLeading(site.cluster, machine, fault.hitsLeader ?? false);
           return machine;
         });

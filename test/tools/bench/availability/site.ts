@@ -1,4 +1,4 @@
-// Three machines with what `init` writes, and services with a client each.
+// Machines with what `init` writes, and services with a client each.
 import { execFile } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
@@ -18,6 +18,7 @@ import { type Protocol, postgresql, redis, startWriter, type Writer } from "./wr
 
 export interface Site {
   readonly cluster: Cluster;
+  readonly members: readonly Machine[];
   readonly services: ReadonlyMap<ServiceName, Writer>;
   /** An unmanaged Redis on each machine. */
   readonly controls: ReadonlyMap<Machine, Writer>;
@@ -32,6 +33,12 @@ interface Operator extends Pick<Site, "cluster" | "flotillactl"> {
   readonly release: string;
   read(file: string): string;
   write(file: string, text: string): void;
+}
+
+interface SiteOptions {
+  readonly machines: number;
+  /** By itself, the Redis of init's example loses up to a second of writes in a power cut, which would hide a loss by Flotilla. */
+  readonly syncsEveryWrite: boolean;
 }
 
 const ports = { shared: 6379, store: 6380, compose: 6381, control: 6390 };
@@ -49,11 +56,9 @@ const deployments = {
     await flotillactl("start", "./app-redis.service");
     return redis(ports.shared);
   },
-  store: async ({ cluster: { rig }, read, write, flotillactl }) => {
-    write(
-      "app/store.service",
-      allowing(rig, read("app/store.service")).replace("--dir", `--port ${ports.store} $&`),
-    );
+  store: async ({ cluster: { rig }, read, write, flotillactl }, { syncsEveryWrite }) => {
+    const options = `--port ${ports.store}${syncsEveryWrite ? " --appendfsync always" : ""}`;
+    write("app/store.service", allowing(rig, read("app/store.service")).replace("--dir", `${options} $&`));
     await flotillactl("apply", "app");
     return redis(ports.store, read("app/store.env").trim().split("=")[1]);
   },
@@ -81,7 +86,7 @@ const deployments = {
     await sqlOn((await untilInSync(cluster)).primary.host, "CREATE TABLE records (id int)");
     return postgresql;
   },
-} satisfies Record<string, (operator: Operator) => Promise<Protocol>>;
+} satisfies Record<string, (operator: Operator, options: SiteOptions) => Promise<Protocol>>;
 
 export type ServiceName = keyof typeof deployments;
 export const serviceNames = Object.keys(deployments) as ServiceName[];
@@ -126,16 +131,20 @@ TCPCongestionControlAlgorithm=cubic`,
   await machine.sync();
 }
 
-async function bootMachines(names: readonly ServiceName[], say: Bed["say"]): Promise<Rig> {
+async function bootMachines(names: readonly ServiceName[], machines: number, say: Bed["say"]): Promise<Rig> {
   const packages = [...(names.includes("postgresql") ? postgresqlPackages : []), "btrfs-progs"];
-  const options = { name: `bench-${process.pid}`, machines: 3, packages, say };
+  const options = { name: `bench-${process.pid}`, machines, packages, say };
   if (!names.includes("compose")) return openRig(options);
   await installPackages(say, [hostPodman]);
   return openPodmanRig(options);
 }
 
-export async function openSite({ say, scenario }: Bed, names: readonly ServiceName[]): Promise<Site> {
-  const rig = await bootMachines(names, say);
+export async function openSite(
+  { say, scenario }: Bed,
+  names: readonly ServiceName[],
+  options: SiteOptions = { machines: 3, syncsEveryWrite: false },
+): Promise<Site> {
+  const rig = await bootMachines(names, options.machines, say);
   await Promise.all(rig.machines.map((machine) => prepareMachine(rig, machine)));
   const operator = createOperator(rig, scenario.release);
   const { cluster, flotillactl, read, write } = operator;
@@ -148,10 +157,14 @@ export async function openSite({ say, scenario }: Bed, names: readonly ServiceNa
   await flotillactl("bootstrap", "cluster.toml", "--yes");
   const { ttlMs } = JSON.parse(await flotillactl("lease", "--json"));
   say(`${(await flotillactl("--version")).trim()}, with a lease of ${ttlMs} ms`);
+  const listed = (await cluster.client().call("GET /v1/members")).members;
+  const members = rig.machines.filter(({ address }) =>
+    listed.some((member) => member.address.startsWith(`${address}:`)),
+  );
   const protocols: Protocol[] = [];
   for (const name of names) {
     say(`deploying ${name}`);
-    protocols.push(await deployments[name](operator));
+    protocols.push(await deployments[name](operator, options));
   }
   for (const { link } of rig.machines) link.prepare();
   const services = new Map(names.map((name, index) => [name, startWriter(addresses, protocols[index])]));
@@ -162,8 +175,13 @@ export async function openSite({ say, scenario }: Bed, names: readonly ServiceNa
     for (const writer of [...services.values(), ...controls.values()]) writer.stop();
     return rig.down();
   };
-  return { cluster, services, controls, ttlMs, say, flotillactl, close };
+  return { cluster, members, services, controls, ttlMs, say, flotillactl, close };
 }
 
 export const machineOf = ({ cluster, services }: Site, name: ServiceName): Machine =>
   cluster.rig.machines.find(({ address }) => address === services.get(name)?.host())!;
+
+export async function gatherServices(site: Site, machine: Machine): Promise<void> {
+  for (const name of site.services.keys())
+    if (machineOf(site, name) !== machine) await site.flotillactl("move", name, machine.name);
+}
