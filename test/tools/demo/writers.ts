@@ -8,6 +8,11 @@ interface Writer {
   readonly startedTicks: number;
 }
 
+/** A writer that no other writer has started. */
+interface Server extends Writer {
+  readonly machine: string;
+}
+
 /** Whether a process, by its pid on the host, writes to the data. */
 export type IsWriter = (pid: number) => boolean;
 
@@ -43,34 +48,56 @@ export const createWriterWatch = (directory: string): WriterWatch =>
 
 /**
  * Looks through the host's kernel, which all machines of a rig share and no partition hides, for processes that write to the
- * data. Two of them at one moment are two writers.
+ * data. Two of them at one moment are two writers, unless they descend from one server. `report` gets each such pair once.
  */
-export function watchWriters(program: string, isWriter: IsWriter): WriterWatch {
-  const lastSeenTicks = new Map<string, number>();
+export function watchWriters(
+  program: string,
+  isWriter: IsWriter,
+  report: (overlap: string) => void = console.error,
+): WriterWatch {
+  const lastSeenTicks = new Map<Server, number>();
   const overlaps = new Set<string>();
   /** What a server has started works for it, also when the server itself has just ended. */
-  const servers = new Map<string, Writer>();
+  const servers = new Map<string, Server>();
   const processes = findProcesses(program);
+
+  function serverOf(writer: Writer, running: readonly Writer[]): Server {
+    const known = servers.get(nameOf(writer));
+    if (known) return known;
+    // A parent that is exiting has no working directory any more.
+    const parent = running.find(
+      (each) => each.pid === writer.parent && (servers.has(nameOf(each)) || isWriter(each.pid)),
+    );
+    const server = parent ? serverOf(parent, running) : { ...writer, machine: machineOf(writer) };
+    servers.set(nameOf(writer), server);
+    return server;
+  }
 
   const look = (): void => {
     const now = Math.floor(uptimeMs() / TICK_MS);
-    const found = processes(now).filter(({ pid }) => isWriter(pid));
-    for (const writer of found) {
-      const own = nameOf(writer);
-      const server = servers.get(own) ?? found.find(({ pid }) => pid === writer.parent) ?? writer;
-      servers.set(own, server);
-      const { startedTicks } = server;
-      const name = nameOf(server);
+    const running = processes(now);
+    for (const writer of running.filter(({ pid }) => isWriter(pid))) {
+      const server = serverOf(writer, running);
       // It began before the last sight of another one: both were there at once, even if no look saw them together.
-      for (const [other, seen] of lastSeenTicks)
-        if (other !== name && seen > startedTicks) overlaps.add([other, name].sort().join(" "));
-      lastSeenTicks.set(name, now);
+      for (const [other, seen] of lastSeenTicks) {
+        if (other === server || seen <= server.startedTicks) continue;
+        const pair = [other, server]
+          .map(({ pid, machine }) => `${pid} on ${machine}`)
+          .sort()
+          .join(" and ");
+        if (!overlaps.has(pair)) report(`${program} processes ${pair} used the data`);
+        overlaps.add(pair);
+      }
+      lastSeenTicks.set(server, now);
     }
   };
   return { look, seen: () => lastSeenTicks.size, overlaps: () => overlaps.size };
 }
 
 const nameOf = ({ pid, startedTicks }: Writer): string => `${pid}:${startedTicks}`;
+
+const machineOf = ({ pid }: Writer): string =>
+  attempt(() => readFileSync(`/proc/${pid}/root/etc/hostname`, "utf8").trim()) ?? "an unknown machine";
 
 /** A process that has run another program for so long is unlikely to become a writer, and is read less often. */
 const SETTLED_TICKS = 5_000 / TICK_MS;

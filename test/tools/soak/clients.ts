@@ -57,7 +57,14 @@ export function startWriting(rig: Rig, hosts: readonly Machine[], setup: Setup) 
   // The host's kernel also sees servers behind a partition, unless their machines have kernels of their own.
   const visible = hosts.filter(({ kernel }) => kernel === "host");
   const ids = visible.map(({ machineId }) => machineId);
-  const watch = watchWriters(engine.process, worksOn(ids, dataDirectory(setup) + engine.workingDirectory));
+  const twoServers: Record<string, number> = {};
+  const watch = watchWriters(
+    engine.process,
+    worksOn(ids, dataDirectory(setup) + engine.workingDirectory),
+    (overlap) => {
+      twoServers[overlap] = 1;
+    },
+  );
   const looking = setInterval(() => {
     if (!isReplicated(setup)) watch.look();
     if (haveAddressTogether(visible, floatingAddress(rig))) addressOverlaps++;
@@ -83,7 +90,7 @@ export function startWriting(rig: Rig, hosts: readonly Machine[], setup: Setup) 
     },
     overlaps: () => ({
       "two machines acknowledged writes": countOverlaps(sessions),
-      "two server processes ran": watch.overlaps(),
+      ...twoServers,
       "two machines had the floating address": addressOverlaps,
     }),
     /** Whether the watch for processes sees the server. A blind watch would never find two. */
