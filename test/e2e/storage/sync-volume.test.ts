@@ -7,7 +7,7 @@ import { until } from "../../tools/story/telling.ts";
 import { describeSyncCluster, openSyncCluster } from "../fixtures/sync-cluster.ts";
 import { audit, untilWriting, WRITER, WRITER_DATA, writerUnit } from "../fixtures/sync-writer.ts";
 
-// The life of a dataset on a synchronous volume. Story 009 has the failovers and backups.
+// The life of a dataset on a synchronous volume. Story mariadb-sync has the failovers and backups.
 
 skipFileIf(rigAvailable());
 const site = await openSyncCluster({ name: "test-sync-volume" });

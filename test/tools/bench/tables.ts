@@ -12,12 +12,12 @@ const SERVICES = {
   control: "An unmanaged Redis",
 };
 const STORIES = {
-  "000": "Redis in Docker, on shared storage",
-  "001": "MariaDB on Gluster",
-  "002": "Redis with Sentinel",
-  "003": "MariaDB on a loop volume",
-  "005": "PostgreSQL on a loop volume",
-  "006": "Replicated PostgreSQL",
+  "redis-nfs": "Redis in Docker, on shared storage",
+  "mariadb-gluster": "MariaDB on Gluster",
+  "redis-sentinel": "Redis with Sentinel",
+  "mariadb-volume": "MariaDB on a loop volume",
+  "postgresql-volume": "PostgreSQL on a loop volume",
+  "postgresql-replicas": "Replicated PostgreSQL",
 };
 
 /** The tables of docs/reference/benchmarks.md, by the arguments of `just` that measure them. */
@@ -71,21 +71,25 @@ export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
       `${field(`story ${story}`, "outage")} s`,
       field(`story ${story}`, "lost_writes"),
     ]),
-    ["Redis, backed up every 5 s", `${field("story 004", "outage")} s`, `${field("story 004", "lost_s")} s`],
+    [
+      "Redis, backed up every 5 s",
+      `${field("story redis-backup", "outage")} s`,
+      `${field("story redis-backup", "lost_s")} s`,
+    ],
   ],
-  "story 007": ({ field }) => [
+  "story miniflux-releases": ({ field }) => [
     HEADER,
-    ["requests that failed in releases", field("story 007", "failed_in_releases")],
-    ["downtime in reboots", `${field("story 007", "reboots")} s`],
-    ["downtime in power cuts", `${field("story 007", "power_cuts")} s`],
-    ["lost writes", field("story 007", "lost_writes")],
+    ["requests that failed in releases", field("story miniflux-releases", "failed_in_releases")],
+    ["downtime in reboots", `${field("story miniflux-releases", "reboots")} s`],
+    ["downtime in power cuts", `${field("story miniflux-releases", "power_cuts")} s`],
+    ["lost writes", field("story miniflux-releases", "lost_writes")],
   ],
-  "story 008": ({ field }) => [
+  "story wordpress-compose": ({ field }) => [
     HEADER,
-    ["downtime in a release", `${field("story 008", "release")} s`],
-    ["downtime in a move", `${field("story 008", "move")} s`],
-    ["downtime in power cuts", `${field("story 008", "power_cuts")} s`],
-    ["writes lost in them", `${field("story 008", "data_loss")} s`],
+    ["downtime in a release", `${field("story wordpress-compose", "release")} s`],
+    ["downtime in a move", `${field("story wordpress-compose", "move")} s`],
+    ["downtime in power cuts", `${field("story wordpress-compose", "power_cuts")} s`],
+    ["writes lost in them", `${field("story wordpress-compose", "data_loss")} s`],
   ],
   "bench compose --runs 3": ({ median }) => [
     ["Measure", "Docker Compose", "Flotilla", "Ratio"],
@@ -164,10 +168,10 @@ export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
       spread(`SQLite: sync to ${name}`),
     ]),
   ],
-  "story 009": ({ field }) => [
+  "story mariadb-sync": ({ field }) => [
     HEADER,
-    ["downtime in two power cuts and a partition", `${field("story 009", "outage")} s`],
-    ["lost writes", field("story 009", "lost_writes")],
+    ["downtime in two power cuts and a partition", `${field("story mariadb-sync", "outage")} s`],
+    ["lost writes", field("story mariadb-sync", "lost_writes")],
   ],
   'attacks " mounts"': ({ line }) => [
     ["Mounts", "Idle", "With two busy loops"],

@@ -3,7 +3,7 @@ import { requireMachines } from "../rig/available.ts";
 import { ownedRigs } from "../rig/rig.ts";
 import { printDiagnostics } from "./diagnose.ts";
 
-// Plays stories: node --import tsx test/tools/story/main.ts 004|all
+// Plays stories: node --import tsx test/tools/story/main.ts redis-backup|all
 
 /** What a story came to, and the figures of its last line. */
 export interface Outcome {
@@ -13,32 +13,49 @@ export interface Outcome {
 
 /** Each is told in a file of its own. */
 const stories: Readonly<Record<string, () => Promise<{ play(): Promise<Outcome> }>>> = {
-  "000": () => import("./000.ts"),
-  "001": () => import("./001.ts"),
-  "002": () => import("./002.ts"),
-  "003": () => import("./003.ts"),
-  "004": () => import("./004.ts"),
-  "005": () => import("./005.ts"),
-  "006": () => import("./006.ts"),
+  "redis-nfs": () => import("./redis-nfs.ts"),
+  "mariadb-gluster": () => import("./mariadb-gluster.ts"),
+  "redis-sentinel": () => import("./redis-sentinel.ts"),
+  "mariadb-volume": () => import("./mariadb-volume.ts"),
+  "redis-backup": () => import("./redis-backup.ts"),
+  "postgresql-volume": () => import("./postgresql-volume.ts"),
+  "postgresql-replicas": () => import("./postgresql-replicas.ts"),
 };
 
 /** These take minutes, so `all` leaves them out. */
 const longStories: typeof stories = {
-  "000 --uml": () => import("./000-uml.ts"),
+  "redis-nfs --uml": () => import("./redis-nfs-uml.ts"),
   drbd: () => import("./drbd.ts"),
-  "007": () => import("./007.ts"),
-  "008": () => import("./008.ts"),
-  "009": () => import("./009.ts"),
+  "miniflux-releases": () => import("./miniflux-releases.ts"),
+  "wordpress-compose": () => import("./wordpress-compose.ts"),
+  "mariadb-sync": () => import("./mariadb-sync.ts"),
 };
+
+/** The first stories can also be selected by their index here, as 000 to 009. */
+const numbered = [
+  "redis-nfs",
+  "mariadb-gluster",
+  "redis-sentinel",
+  "mariadb-volume",
+  "redis-backup",
+  "postgresql-volume",
+  "postgresql-replicas",
+  "miniflux-releases",
+  "wordpress-compose",
+  "mariadb-sync",
+];
 
 const names = Object.keys(stories);
 const told = { ...stories, ...longStories };
-const USAGE = `usage: just story ${[...Object.keys(told), "all"].join("|")}
-Sets up an example service on new machines, injects a fault, and checks the result. Needs root.`;
+const USAGE = `usage: just story NAME...|all
+Sets up an example service on new machines, injects a fault, and checks the result. Needs root.
+In all: ${names.join(", ")}
+Only by name: ${Object.keys(longStories).join(", ")}`;
 parseCommandLine(USAGE, { options: { uml: { type: "boolean" } }, allowPositionals: true });
 const given =
   process.argv
     .slice(2)
+    .map((word) => (/^00\d$/.test(word) ? numbered[Number(word)] : word))
     .join(" ")
     .match(/\S+( --uml)?/g) ?? [];
 const asked = given.flatMap((name) => (name === "all" ? names : [name]));

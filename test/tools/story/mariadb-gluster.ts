@@ -12,7 +12,7 @@ import { startProbes } from "./probe.ts";
 import { headline, outageFigure, say, show, showBootstrap, until } from "./telling.ts";
 import { watchVisits } from "./visits.ts";
 
-// Story 001 on real machines: MariaDB on a volume with three copies. Its machine loses power; the service moves, the copies
+// MariaDB on a volume with three copies. Its machine loses power; the service moves, the copies
 // are rebuilt, and the machine comes back.
 
 const service = "app-mariadb.service";

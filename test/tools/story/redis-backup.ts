@@ -10,7 +10,7 @@ import type { Outcome } from "./main.ts";
 import { tellParts } from "./parts.ts";
 import { headline, outageFigure, say, show, showBootstrap, until } from "./telling.ts";
 
-// Story 004 on real machines: redis keeps its data on its machine's own disk, and loses both. A backup every five seconds
+// Redis keeps its data on its machine's own disk, and loses both. A backup every five seconds
 // is what is left.
 
 const service = "app-redis.service";

@@ -6,10 +6,10 @@ import { type Cluster, unitFile } from "../rig/cluster.ts";
 import type { Machine } from "../rig/rig.ts";
 import { headline, say, show, until } from "./telling.ts";
 
-// What seed 000 is about, whatever machines it is played on.
+// The steps that redis-nfs.ts and redis-nfs-uml.ts share.
 
 export const redis = "app-redis.service";
-export const directory = fileURLToPath(new URL("units-000", import.meta.url));
+export const directory = fileURLToPath(new URL("redis-nfs", import.meta.url));
 export const nas = "172.17.8.200";
 export const exported = "mnt/default/data";
 

@@ -15,11 +15,11 @@ import {
   redis,
   startUnits,
   watchVisits,
-} from "./seed-000.ts";
+} from "./redis-nfs-steps.ts";
 import { headline, outageFigure, say, show, until } from "./telling.ts";
 import { overlaps, readSights, WITNESS } from "./witness.ts";
 
-// Story 000 with real kernels: its mount unit is mounted by the kernel's NFS client, from a real server; and the power that is cut
+// Story redis-nfs with real kernels: its mount unit is mounted by the kernel's NFS client, from a real server; and the power that is cut
 // takes with it what had not been written. Docker is a stand-in.
 
 /** The lease's end takes 17 of it. */

@@ -5,7 +5,7 @@ import type { Outcome } from "./main.ts";
 import { playOnVolume } from "./on-volume.ts";
 import { show } from "./telling.ts";
 
-// Story 005 on real machines: PostgreSQL on a volume that follows it, with no replica, Patroni or etcd.
+// PostgreSQL on a volume that follows it, with no replica, Patroni or etcd.
 
 const service = "app-postgresql.service";
 /** Who counts visits has no password. */

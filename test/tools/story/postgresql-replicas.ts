@@ -7,7 +7,7 @@ import { openRig } from "../rig/rig.ts";
 import type { Outcome } from "./main.ts";
 import { headline, outageFigure, say, show, showBootstrap } from "./telling.ts";
 
-// Story 006: replicated PostgreSQL on three local disks survives a switchover and a power cut without losing a commit.
+// Replicated PostgreSQL on three local disks survives a switchover and a power cut without losing a commit.
 
 const AIM_S = 16;
 

@@ -15,7 +15,7 @@ import type { Outcome } from "./main.ts";
 import { mariadbPackages } from "./mariadb.ts";
 import { headline, say, show, until } from "./telling.ts";
 
-// Story 009: MariaDB and its uploads on a synchronous volume, through two power cuts, a partition, a move and a restore.
+// MariaDB and its uploads on a synchronous volume, through two power cuts, a partition, a move and a restore.
 
 const SERVICE = "shop.service";
 const TTL_MS = standardLease.ttlMs;
@@ -57,7 +57,7 @@ async function playOn(site: SyncCluster): Promise<Outcome> {
     `--addr=${store.address}:8000`,
     "/srv/backups",
   );
-  cpSync(new URL("shop-009", import.meta.url), directory, { recursive: true });
+  cpSync(new URL("mariadb-sync", import.meta.url), directory, { recursive: true });
   writeFileSync(`${directory}/restic.env`, `RESTIC_PASSWORD=${randomUUID()}\n`, { mode: 0o600 });
   say(readFileSync(`${directory}/${SERVICE}`, "utf8"));
   await run("apply", directory);

@@ -15,10 +15,10 @@ import {
   redis,
   startUnits,
   watchVisits,
-} from "./seed-000.ts";
+} from "./redis-nfs-steps.ts";
 import { headline, outageFigure, say, show, showBootstrap, until } from "./telling.ts";
 
-// Story 000 on real machines, with its own units: Redis in a Docker container on an NFS mount. A stand-in takes the place of
+// Redis in a Docker container on an NFS mount. A stand-in takes the place of
 // the kernel's NFS client.
 
 /** The lease's end takes 13 of it. */

@@ -20,7 +20,7 @@ import { openBareRig } from "./bare.ts";
 import type { Outcome } from "./main.ts";
 import { headline, say, show, until } from "./telling.ts";
 
-// Story 007: docs/examples/miniflux on bare machines, under load, through releases, reboots and power cuts.
+// docs/examples/miniflux on bare machines, under load, through releases, reboots and power cuts.
 
 const HOST = "news.example.org";
 const REQUESTS_PER_S = 50;

@@ -7,7 +7,7 @@ import { type Ack, addressesOf, writeByName } from "./group-writer.ts";
 import type { Outcome } from "./main.ts";
 import { headline, outageFigure, say, show, showBootstrap, until } from "./telling.ts";
 
-// Story 002 on real machines: a redis group that runs itself. Sentinels say who is the master, names follow it, one backup
+// A redis group that runs itself. Sentinels say who is the master, names follow it, one backup
 // serves all, and from that the group comes back when everything else is gone.
 
 const template = "redis@.service";

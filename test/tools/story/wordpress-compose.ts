@@ -16,7 +16,7 @@ import { startAuthor } from "./blog-client.ts";
 import type { Outcome } from "./main.ts";
 import { headline, say, show, until } from "./telling.ts";
 
-// Story 008: WordPress and MariaDB from one Compose file, with default settings and a sidecar that keeps crashing, through a
+// WordPress and MariaDB from one Compose file, with default settings and a sidecar that keeps crashing, through a
 // release, a slow migration, a firewall reload, a move, power cuts and a restore.
 
 const PROJECT = "blog.service";
@@ -28,7 +28,7 @@ const POSTS_BETWEEN_STEPS = 10;
 const RECOVERY_MS = 240_000;
 
 async function prepareDirectory(rig: Rig, directory: string, password: string): Promise<void> {
-  cpSync(new URL("stack-008", import.meta.url), directory, { recursive: true });
+  cpSync(new URL("wordpress-compose", import.meta.url), directory, { recursive: true });
   writeFileSync(`${directory}/.env`, `DB_PASSWORD=${randomUUID()}\nAPI_PASSWORD=${password}\n`);
   for (const machine of rig.machines) await machine.exec("apt-get", "update");
   const logins = rig.machines.map(({ address }) => `${rig.login.user}@${address}`).join(" ");

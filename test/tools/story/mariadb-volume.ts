@@ -2,7 +2,7 @@ import type { Outcome } from "./main.ts";
 import { startMariadb } from "./mariadb.ts";
 import { playOnVolume } from "./on-volume.ts";
 
-// Story 003 on real machines: MariaDB on a volume that one machine has at a time. DC/OS got stuck when the old machine came
+// MariaDB on a volume that one machine has at a time. DC/OS got stuck when the old machine came
 // back, still holding the volume.
 
 export const play = (): Promise<Outcome> =>
