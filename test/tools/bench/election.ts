@@ -1,10 +1,8 @@
-import { spawn } from "node:child_process";
-import { availableParallelism } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { defaultLease } from "../../../src/core/lease/bound.ts";
-import { type Cluster, unitFile } from "../rig/cluster.ts";
+import type { Cluster } from "../rig/cluster.ts";
 import type { Machine } from "../rig/rig.ts";
-import type { Bed, Bench } from "./bench.ts";
+import type { Bed } from "./bench.ts";
 import { untilRenewed, watchFencing } from "./lease-watch.ts";
 import { allReady, until } from "./site.ts";
 
@@ -22,27 +20,9 @@ const losses = {
  * What a change of leaders leaves of the leases: no healthy machine may be fenced by it. Each healthy machine's own files
  * are watched from the host.
  */
-export const election: Bench = {
-  runs: 10,
-  needsMachines: true,
-  measure: async (bed) => {
-    const cluster = await bed.cluster();
-    // One unit on every machine, as clusters have them.
-    await cluster.expect("start", unitFile("mnt-data.mount"));
-    await measureLeaderChanges(cluster, bed, "");
-    const end = startLoad();
-    try {
-      await measureLeaderChanges(cluster, bed, ", under load");
-    } finally {
-      end();
-    }
-  },
-};
-
 export async function measureLeaderChanges(
   cluster: Cluster,
   { runs: cuts, report, say }: Bed,
-  condition: string,
   /** The number of runs in which the leader keeps its power. */
   sparedRuns: number = cuts,
   ttlMs: number = defaultLease.ttlMs,
@@ -76,36 +56,23 @@ export async function measureLeaderChanges(
       await sleep(ttlMs);
       fenced += fencings.filter((hasFenced) => hasFenced()).length;
       const least = Math.min(...first.map(({ leftMs }) => leftMs));
-      say(
-        `${run}/${runs}: ${name}${condition}: ${Math.round(least)} ms left at least, ${fenced} fenced so far`,
-      );
+      say(`${run}/${runs}: ${name}: ${Math.round(least)} ms left at least, ${fenced} fenced so far`);
       if (!leader.isRunning()) await leader.boot();
     }
-    const what = `${name}${condition}`;
-    report(`${what}: until a machine knows the new leader`, "ms", registered ?? []);
-    report(`${what}: until its lease is renewed`, "ms", renewed ?? []);
-    report(`${what}: lease left`, "ms", left ?? []);
-    report(`${what}: until all machines are ready`, "ms", ready ?? []);
-    report(`${what}: healthy machines fenced`, "", [fenced]);
+    report(`${name}: until a machine knows the new leader`, "ms", registered ?? []);
+    report(`${name}: until its lease is renewed`, "ms", renewed ?? []);
+    report(`${name}: lease left`, "ms", left ?? []);
+    report(`${name}: until all machines are ready`, "ms", ready ?? []);
+    report(`${name}: healthy machines fenced`, "", [fenced]);
   }
 }
 
-export async function handOver(_leader: Machine, cluster: Cluster): Promise<void> {
+async function handOver(_leader: Machine, cluster: Cluster): Promise<void> {
   const { members } = await cluster.client().call("GET /v1/members");
   const next = members.find(({ role }) => role !== "leader");
   if (next) await cluster.client().call("POST /v1/members/:id/lead", { path: { id: next.id } });
 }
 
-export function killMember(leader: Machine): Promise<unknown> {
+function killMember(leader: Machine): Promise<unknown> {
   return leader.exec("systemctl", "kill", "--signal=KILL", "flotillad");
-}
-
-/** Keeps every core of the host busy until it is ended. */
-function startLoad(): () => void {
-  const loops = Array.from({ length: availableParallelism() }, () =>
-    spawn("sh", ["-c", "while :; do :; done"], { stdio: "ignore" }),
-  );
-  const end = () => loops.forEach((loop) => void loop.kill("SIGKILL"));
-  process.once("exit", end);
-  return end;
 }

@@ -1,5 +1,5 @@
 import type { Cluster } from "../rig/cluster.ts";
-import { destroy, until, writeUnit } from "./site.ts";
+import { destroy, writeUnit } from "./site.ts";
 
 const TEMPLATE = "bench@.service";
 const TEXT = "[Service]\nExecStart=/bin/sleep infinity\n";
@@ -42,18 +42,4 @@ export async function activeCount(cluster: Cluster): Promise<number> {
   return units.filter(
     ({ name, observed }) => isInstance(name) && observed.some(({ active }) => active === "active"),
   ).length;
-}
-
-/** Runs `work` while so many units are active. */
-export async function withInstances(
-  cluster: Cluster,
-  count: number,
-  work: () => Promise<void>,
-): Promise<void> {
-  await submitTemplate(cluster);
-  await cluster.expect("start", ...instanceNames(count));
-  await until(`${count} units are active`, async () => (await activeCount(cluster)) === count);
-  await work();
-  await destroyInstances(cluster, count);
-  await destroyTemplate(cluster);
 }

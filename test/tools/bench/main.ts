@@ -5,35 +5,24 @@ import { parseCommandLine } from "../command-line.ts";
 import { whyNoMachines } from "../rig/available.ts";
 import type { Cluster } from "../rig/cluster.ts";
 import { address } from "./address.ts";
-import { apiReads } from "./api.ts";
-import { artifact } from "./artifact.ts";
 import { controlPlaneFaults } from "./availability/control-plane.ts";
 import { blackouts, leaseBlackouts, machineFaults } from "./availability/series.ts";
 import type { Bench, Scenario } from "./bench.ts";
-import { blips } from "./blips.ts";
-import { changes } from "./changes.ts";
 import { compose } from "./compose.ts";
 import { copies, copiesParts } from "./copies.ts";
 import { dataset } from "./dataset.ts";
 import { distantMove } from "./distant-move.ts";
 import { drbdMemory } from "./drbd-memory.ts";
-import { election } from "./election.ts";
 import { type Figure, figureOf, formatFigures } from "./figure.ts";
-import { apply300, help, list100, list1000 } from "./list.ts";
-import { machine } from "./machine.ts";
-import { memoryBench } from "./memory.ts";
-import { page } from "./page.ts";
 import { pause } from "./pause.ts";
 import { postgresql, postgresqlAlone, postgresqlSwitchover } from "./postgresql.ts";
 import { pressure, pressures } from "./pressure.ts";
-import { raft } from "./raft.ts";
 import { ready } from "./ready.ts";
 import { record } from "./record.ts";
 import { replication } from "./replication.ts";
 import { scale } from "./scale.ts";
 import { openSite } from "./site.ts";
-import { start } from "./start.ts";
-import { start100, start1000 } from "./start-many.ts";
+import { start1000 } from "./start-many.ts";
 import { syncVolume } from "./sync-volume.ts";
 import { takeover, takeovers } from "./takeover.ts";
 
@@ -42,10 +31,8 @@ const inTurn = (first: Bench, second: Bench): Bench => ({
   measure: (bed) => first.measure(bed).then(() => second.measure(bed)),
 });
 
-/** In the order in which they run: memory is measured when the cluster has been through all the rest. */
+/** In the order in which they run. */
 const benches: Readonly<Record<string, Bench>> = {
-  raft,
-  machine,
   copies,
   dataset: inTurn(inTurn(dataset(1, 10), replication), syncVolume),
   pause,
@@ -53,24 +40,11 @@ const benches: Readonly<Record<string, Bench>> = {
   postgresql,
   availability: inTurn(machineFaults, controlPlaneFaults),
   scale,
-  start,
-  help,
   ready,
-  "start-100": start100,
-  "list-100": list100,
-  "apply-300": apply300,
-  api: apiReads,
   "start-1000": start1000,
-  "list-1000": list1000,
   takeover,
   address,
-  blips,
-  election,
-  changes,
   pressure,
-  artifact,
-  page,
-  memory: memoryBench,
 };
 
 /** Parts of those benchmarks that can also run alone, and benchmarks that run only by name. */

@@ -54,7 +54,7 @@ export const scale: Bench = {
     await cluster.expect("submit", writeUnit(cluster, "idle@.service", SERVICE));
     await cluster.expect("start", ...rig.machines.map(({ name }) => `idle@${name}.service`));
     await measureIdle(cluster, bed);
-    await measureLeaderChanges(cluster, bed, "", 1, lease.ttlMs);
+    await measureLeaderChanges(cluster, bed, 1, lease.ttlMs);
     await rig.down();
   },
 };

@@ -51,5 +51,4 @@ const startMany = (count: number, aimMs: number, lookEveryMs: number, usualRuns:
 });
 
 /** Between two looks there is so much time that looking takes little from what is looked at. */
-export const start100 = startMany(100, 2_000, 50, 3);
 export const start1000 = startMany(1_000, 15_000, 500, 1);
