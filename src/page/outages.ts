@@ -2,7 +2,6 @@ import type { WatchedCluster } from "../api/client/watched-cluster.ts";
 import { servingStatusOn } from "../api/contract/health.ts";
 import type { EventView } from "../api/contract/member.ts";
 import type { UnitView } from "../api/contract/unit.ts";
-import { withoutId } from "./names.ts";
 import { isProjectSupport } from "./status.ts";
 
 /** A unit that had to leave a lost machine. */
@@ -88,7 +87,7 @@ export function outagesIn(
   for (const event of events) {
     const { kind, at, since, machine = "", unit = "", text = event.message } = event;
     // The units of a rebooted machine are released just after its return.
-    const isAfterReboot = kind === "released" && text.includes(" rebooted (boot ID ");
+    const isAfterReboot = event.proof === "new-boot";
     const draft = isAfterReboot ? returned.get(machine) : open.get(machine);
     if (kind === "machine-up") returned.set(machine, draft);
     if (kind === "recovered" && since !== undefined)
@@ -104,11 +103,10 @@ export function outagesIn(
       });
     if (kind === "suspect" && !draft) {
       for (const earlier of arrivals.values()) earlier.isPast ||= earlier.to === machine;
-      const why = withoutId(text.replace(/^.*? is suspect: /, ""), machine);
       const begun: Draft = {
         machine,
         sinceMs: since ?? at,
-        why,
+        why: event.reason ?? text,
         recordsRecovery: since !== undefined,
         units: new Map(),
       };
@@ -121,7 +119,7 @@ export function outagesIn(
       draft.goneMs ??= at;
     } else if (kind === "released" && draft) {
       draft.lostMs ??= at;
-      draft.proof ??= text.replace(/^.*?: /, "");
+      draft.proof ??= event.proven ?? text;
       if (failsOver(cluster.units.get(unit)))
         note(unit, { outage: draft, awaitsRecovery: draft.recordsRecovery && unit.endsWith(".service") });
     } else if (kind === "placed" && arrival && arrival.to === undefined)
@@ -139,12 +137,11 @@ function noteRecovery(outages: readonly Draft[], { unit = "", machine = "", at }
 }
 
 /** Notes what an event says about a unit's start after its failover. Returns true if the failover goes on to another machine. */
-function followStart(arrival: Arrival, { kind, at, message }: EventView): boolean {
+function followStart(arrival: Arrival, { kind, at, isFailover, isStop }: EventView): boolean {
   const { placedMs = at, isUnhealthy, healthyMs, isPast } = arrival;
   if (kind === "recovered") arrival.healthyMs ??= at;
   // A unit that is ready still follows another of its group that cannot start.
-  if (kind === "moving" && message.includes("the failover continues")) return true;
-  const isStop = kind === "desired" && message.includes("from launched to");
+  if (isFailover) return true;
   if (isStop && healthyMs === undefined && arrival.awaitsRecovery) arrival.stoppedMs ??= at;
   if (isPast || healthyMs !== undefined) return false;
   if (kind === "moving" && (isUnhealthy || at - placedMs < ONWARD_MS_MAX)) return true;

@@ -1,10 +1,10 @@
-import "../features.ts";
+import "../member-features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { emptyCluster } from "../../src/api/client/watched-cluster.ts";
 import type { MachineView } from "../../src/api/contract/machine.ts";
 import type { UnitView } from "../../src/api/contract/unit.ts";
-import { describeProof } from "../../src/core/cluster/placement-history.ts";
+import { viewEvent } from "../../src/api/views/event.ts";
 import { formatAddress, parseAddress } from "../../src/page/address.ts";
 import { outagesIn } from "../../src/page/outages.ts";
 import {
@@ -18,6 +18,12 @@ import {
 import { eventView, machineView, unitView } from "./state.ts";
 
 const [w1, w2] = [machineView(1), machineView(2)];
+
+/** A stored event as the API shows it, but reworded. */
+const reworded = (event, stays = new Map()) => ({
+  ...viewEvent({ machines: new Map(), stays }, event, undefined),
+  message: "",
+});
 
 function clusterOf(machines: readonly MachineView[], units: readonly UnitView[]) {
   const cluster = emptyCluster();
@@ -85,14 +91,9 @@ test("the events of a lost machine are one outage, with its end", () => {
   const at = Date.parse("2026-01-01T12:00:00Z");
   const about = { machine: w2.id, unit: "redis.service" };
   const events = [
-    eventView(at, "suspect", `machine ${w2.id} is suspect: ${w2.id}: no answer`, { machine: w2.id }),
+    reworded({ at, kind: "suspect", machine: w2.id, reason: `${w2.id}: no answer` }),
     eventView(at + 4_000, "lost", "", { machine: w2.id }),
-    eventView(
-      at + 4_000,
-      "released",
-      `redis.service released from machine ${w2.id}: its lease has ended`,
-      about,
-    ),
+    eventView(at + 4_000, "released", "", { ...about, proven: "its lease has ended" }),
   ];
   const waiting = clusterOf([w1, w2], [unitView("redis.service")]);
   const [begun] = outagesIn(waiting, events);
@@ -233,9 +234,10 @@ test("an outage has the cluster's own beginning, and the machine on which the se
     assert.equal([outage.sinceMs, outage.units], [100, [{ unit, to: w3.id, runsMs: 90_000 }]]);
   }
   // It was ready on w1, but had to follow another service of its project.
-  const follows = event(85_000, "moving", w1, { message: "moving: the failover continues, because" });
+  const stays = new Map([[unit, [{ leaving: { at: 85_000, isFailover: true } }]]]);
+  const follows = reworded({ at: 85_000, kind: "moving", unit, machine: w1.id }, stays);
   assert.is(after(event(6_000, "recovered", w1, { since: 100 }), follows, ...onward).units[0].to, w3.id);
-  const stop = event(85_000, "desired", w1, { message: "changed from launched to loaded" });
+  const stop = reworded({ at: 85_000, kind: "desired", unit, from: "launched", to: "loaded" });
   assert.equal([after(stop).overMs, after(stop).units], [85_000, [{ unit, to: w1.id, stoppedMs: 85_000 }]]);
 });
 
@@ -246,12 +248,13 @@ test("the outage of a machine without units ends when it is lost", () => {
 
 test("a unit that only its machine's reboot releases belongs to that outage", () => {
   const unit = "db.service";
-  const [suspect, released, placed] = failover(unit);
+  const [suspect, , placed] = failover(unit);
+  const released = (kind) => reworded({ at: 5_000, kind: "released", unit, machine: w2.id, proof: { kind } });
   const back = eventView(4_000, "machine-up", "", { machine: w2.id });
-  const unitsAfter = (message) =>
-    outageOf([unitView(unit, w1)], [suspect, back, { ...released, message }, placed]).units;
-  assert.is(unitsAfter(describeProof({ kind: "new-boot", machine: w2.id })).length, 1);
-  assert.is(unitsAfter(describeProof({ kind: "stopped", machine: w2.id })).length, 0);
+  const unitsAfter = (proof) =>
+    outageOf([unitView(unit, w1)], [suspect, back, released(proof), placed]).units;
+  assert.is(unitsAfter("new-boot").length, 1);
+  assert.is(unitsAfter("stopped").length, 0);
 });
 
 test("derived units are folded into their service", () => {

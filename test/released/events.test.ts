@@ -56,8 +56,15 @@ test("format 11 stores no sentence and no secret in a new event, and keeps the e
 
 test(`under format 11, the API shows the fields and sentences of ${release050.version}`, () => {
   const state = replay(11);
+  const laterFields = {
+    reason: undefined,
+    proof: undefined,
+    proven: undefined,
+    isStop: undefined,
+    isFailover: undefined,
+  };
   assert.equal(
-    state.events.map((event) => JSON.stringify(viewEvent(state, event, undefined))),
+    state.events.map((event) => JSON.stringify({ ...viewEvent(state, event, undefined), ...laterFields })),
     recorded(release050, 10).map((line) => line.replace("storage format 10", "storage format 11")),
   );
 });

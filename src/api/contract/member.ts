@@ -102,6 +102,14 @@ export const clusterEvent = z.strictObject({
     .number()
     .optional()
     .describe("for `suspect` and `recovered`: when the outage began, on the clock of `at`"),
+  reason: z.string().optional().describe("for `suspect`: why the machine is suspect"),
+  proof: z.string().optional().describe("for `released`: the kind of proof, as in a unit's history"),
+  proven: z.string().optional().describe("for `released`: a description of the proof"),
+  isStop: z.literal(true).optional().describe("for `desired`: the unit is no longer launched"),
+  isFailover: z
+    .literal(true)
+    .optional()
+    .describe("for `moving`: the move continues a failover; known for the unit's last ten placements"),
   machineName: z.string().optional().describe("the current name of the machine, if it has a name"),
   text: z
     .string()

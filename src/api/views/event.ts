@@ -1,6 +1,7 @@
 import type { ClusterEvent } from "../../core/cluster/events.ts";
 import { worded } from "../../core/cluster/events.ts";
 import { givenName, nameMachines } from "../../core/cluster/machine-names.ts";
+import { describeProof } from "../../core/cluster/placement-history.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
 import type { EventView } from "../contract/member.ts";
 
@@ -37,15 +38,39 @@ export function numbered(
   });
 }
 
+type Context = Pick<ClusterState, "machines" | "stays">;
+
+/** The stored fields that clients need, so that none has to read the message. */
+function fieldsOf({ machines, stays }: Context, event: ClusterEvent): Partial<EventView> {
+  if ("message" in event) return {};
+  switch (event.kind) {
+    case "suspect": {
+      const reason = nameMachines(event.reason.replace(`${event.machine}: `, ""), machines);
+      return { reason, ...(event.silentSince !== undefined && { since: event.silentSince }) };
+    }
+    case "released":
+      return { proof: event.proof.kind, proven: nameMachines(describeProof(event.proof), machines) };
+    case "desired":
+      return event.from === "launched" && event.to !== "launched" ? { isStop: true } : {};
+    case "moving": {
+      const isFailover = stays
+        .get(event.unit)
+        ?.some(({ leaving }) => leaving?.at === event.at && leaving.isFailover);
+      return { ...(event.failure && { failure: event.failure }), ...(isFailover && { isFailover }) };
+    }
+    case "recovered":
+      return { since: event.at - event.downMs };
+    default:
+      return {};
+  }
+}
+
 /**
  * An event as the API shows it. Its id is the same on every member, and never changes. Machines have their current names, so that
  * people find an old event by the name that they type today.
  */
-export function viewEvent(
-  { machines }: Pick<ClusterState, "machines">,
-  stored: ClusterEvent,
-  id: EventId | undefined,
-): EventView {
+export function viewEvent(state: Context, stored: ClusterEvent, id: EventId | undefined): EventView {
+  const { machines } = state;
   const event = worded(stored);
   const machine = machines.get(event.machine ?? "");
   const machineName = machine && givenName(machine);
@@ -53,9 +78,7 @@ export function viewEvent(
   return {
     ...(id === undefined ? {} : { id: formatId(id) }),
     ...event,
-    ...(stored.kind === "moving" && "failure" in stored && { failure: stored.failure }),
-    ...("silentSince" in stored && { since: stored.silentSince }),
-    ...("downMs" in stored && { since: stored.at - stored.downMs }),
+    ...fieldsOf(state, stored),
     ...(machineName === undefined ? {} : { machineName }),
     ...(text === event.message ? {} : { text }),
   };
