@@ -47,7 +47,7 @@ const CATCH_UP_MS = 5_000;
 
 /** The history of events, as this member knows it. */
 export interface History {
-  readonly state: Pick<ClusterState, "events" | "machines">;
+  readonly state: Pick<ClusterState, "events" | "machines" | "stays">;
   /** Index of the newest entry that this member has applied. */
   applied(): number;
   /** Whether this member receives new events: it leads, or it has a leader. */

@@ -136,7 +136,7 @@ interface MoveEvent {
   readonly kind: string;
   readonly unit?: string | undefined;
   readonly machine?: string | undefined;
-  readonly reason?: string | null;
+  readonly reason?: string | null | undefined;
   readonly message?: string;
   readonly failure?: MoveFailure | undefined;
 }
