@@ -41,7 +41,7 @@ test("one machine keeps its services without a daemon, and growing to three rest
   await sleep(15_000);
   await first.exec("systemctl", "restart", "flotilla-guard@a", "flotilla-guard@b-1s");
   await first.exec("systemctl", "kill", "--signal=KILL", "flotillad");
-  await expect("list-units");
+  await waitUntil(LIMIT_MS, "the daemon is back", async () => (await cluster.ctl(["list-units"])).code === 0);
   await bootstrap(3);
   await untilReady();
   assert.equal(await processes(), before);
@@ -64,7 +64,7 @@ test("with three members a partition fences all but the unit with an endless del
 
 test("confirm-dead fails that unit over", async () => {
   await first.kill();
-  await expect("machine", "confirm-dead", "m1", "--yes");
+  await expect("machine", "confirm-dead", "m1", "--force");
   await waitUntil(LIMIT_MS, "it has failed over", () => runsElsewhere("manual.service"));
 });
 

@@ -36,10 +36,23 @@ interface ContactOptions {
   readonly onAway: () => void;
 }
 
-interface RetiredConnection {
+/**
+ * - `unready`: there is no connection, or it is still being set up. Its setup leads to `ready`.
+ * - `ready`: the connection is in full use. Silence or a replacement leads to `retired`, and its end to `unready`.
+ * - `retired`: the connection only renews the lease. Its end or the next registration leads to `unready`.
+ */
+type ContactState =
+  | { readonly name: "unready" }
+  | { readonly name: "ready"; readonly link: MachineLink }
+  | RetiredState;
+
+interface RetiredState {
+  readonly name: "retired";
   readonly registration: Registration;
   readonly mayRenew: () => boolean;
 }
+
+const unready: ContactState = { name: "unready" };
 
 /**
  * How long the expected end of a connection is tolerated, in milliseconds. systemd closes D-Bus connections when it re-executes
@@ -49,49 +62,49 @@ const INTERRUPTION_MS_MAX = 2_000;
 
 export function createContact({ context, machineId, seen, limitMs, onAway }: ContactOptions): Contact {
   const { clock, view } = context;
-  let current: MachineLink | undefined;
-  let retired: RetiredConnection | undefined;
+  let state = unready;
+  const asRetired = (to: Registration): RetiredState | undefined =>
+    state.name === "retired" && state.registration === to ? state : undefined;
 
   const lease = createMachineLease(machineId, context, (to, reason, answer, silenceMs) => {
-    const wasRetired = retired !== undefined;
+    const wasRetired = state.name === "retired";
     retire(reason);
-    if (to !== retired?.registration) return to.close(reason);
+    if (!asRetired(to)) return to.close(reason);
     seen.obeysSinceMs = undefined;
     seen.silentSince ??= clock.wall() - silenceMs;
     if (wasRetired) reportAbsence();
     void answer.then((isAccepted) => isAccepted && resume(to));
   });
   const resume = (to: Registration): void => {
-    if (to !== retired?.registration || !retired.mayRenew()) return;
+    if (!asRetired(to)?.mayRenew()) return;
     seen.obeysSinceMs = clock.now();
     seen.silentSince = undefined;
     void withdrawEarly(context, to);
   };
   const retire = (reason: FlotillaError): void => {
-    if (!current) return;
-    const { registration } = current;
+    if (state.name !== "ready") return;
+    const { registration, commands } = state.link;
     const placed = [...view.placedOn(machineId)];
     const mayRenew = (): boolean => placed.every((unit) => view.placedOn(machineId).has(unit));
-    retired = { registration, mayRenew };
+    state = { name: "retired", registration, mayRenew };
     lease.use(registration, mayRenew);
     const cancel = clock.after(limitMs(), () => disconnect(registration));
-    void current.commands.retire(reason).then(() => {
+    void commands.retire(reason).then(() => {
       cancel();
-      if (registration !== retired?.registration) return;
+      if (!asRetired(registration)) return;
       if (seen.obeysSinceMs !== undefined) tolerate();
-      retired = undefined;
+      state = unready;
       lost();
     });
-    current = undefined;
   };
   const closeRetired = (): void => {
-    if (retired) disconnect(retired.registration);
-    retired = undefined;
+    if (state.name === "retired") disconnect(state.registration);
+    state = unready;
     lease.use(undefined);
   };
   const lost = (): void => {
-    current = undefined;
-    if (!retired) {
+    if (state.name !== "retired") {
+      state = unready;
       seen.obeysSinceMs = undefined;
       seen.silentSince ??= clock.wall();
       lease.use(undefined);
@@ -112,13 +125,13 @@ export function createContact({ context, machineId, seen, limitMs, onAway }: Con
     if (!isUnnoticedReboot(context, to)) seen.silentSince = undefined;
   };
   const ready = (link: MachineLink): void => {
-    current = link;
+    state = { name: "ready", link };
     seen.silentSince = undefined;
   };
   const replace = (link: MachineLink, message: string): void => {
     const reason = new FlotillaError("renewed", message, { at: machineId });
     tolerate();
-    if (link === current) retire(reason);
+    if (state.name === "ready" && link === state.link) retire(reason);
     else link.close(reason);
   };
   return { lease, registered, ready, replace, lost, tolerate, end: closeRetired };

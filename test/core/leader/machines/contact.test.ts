@@ -9,7 +9,7 @@ import { testContext } from "../test-context.ts";
 async function silentMachine() {
   const cluster = testCluster("m1");
   const base = testContext(cluster);
-  const placed = new Set(["db.service"]);
+  const placed = new Set(["db.service", "web.service"]);
   const context = { ...base, view: { ...base.view, placedOn: () => placed } };
   const fake = fakeMachine("m1").link;
   const answers = [];
@@ -48,14 +48,14 @@ test("a late answer resumes the renewals, for a limited time", async () => {
   assert.is(lease.prepare(), undefined);
 });
 
-test("it renews nothing once a unit has been released, before or after the answer", async () => {
+test("it renews nothing once one of its units has been released, before or after the answer", async () => {
   const before = await silentMachine();
-  before.placed.clear();
+  before.placed.delete("db.service");
   await before.answer();
   assert.is(before.status(), "suspect");
   const after = await silentMachine();
   await after.answer();
-  after.placed.clear();
+  after.placed.delete("db.service");
   assert.is(after.lease.prepare(), undefined);
 });
 
