@@ -64,7 +64,7 @@ test("with three members a partition fences all but the unit with an endless del
 
 test("confirm-dead fails that unit over", async () => {
   await first.kill();
-  await expect("machine", "confirm-dead", "m1", "--force");
+  await expect("machine", "confirm-dead", "m1", "--confirm=m1");
   await waitUntil(LIMIT_MS, "it has failed over", () => runsElsewhere("manual.service"));
 });
 

@@ -10,6 +10,7 @@ import { settings } from "./steps/administrator/settings.ts";
 import { blackout } from "./steps/blackout.ts";
 import { changes } from "./steps/changes.ts";
 import { containers } from "./steps/containers.ts";
+import { hungDaemons } from "./steps/daemons.ts";
 import { datasets } from "./steps/datasets.ts";
 import { blip, defects, outages, repairing } from "./steps/faults.ts";
 import { interruptions } from "./steps/interruptions.ts";
@@ -42,6 +43,7 @@ const operation = [
   ...releases,
   blip,
   blackout,
+  hungDaemons,
   ...replication,
   ...datasets,
   ...containers,
