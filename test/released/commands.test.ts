@@ -63,7 +63,13 @@ const documentsIn = (text: string): unknown[] => text.split(/^(?=[{[])/m).map((o
 
 const tables = [
   ...["list-machines", "list-units", "list-unit-files", "list-volumes", "data list", "token list", "ps"],
-  ...["list-units photos", "list-unit-files tally", "history photos", "history --contents photos", "ps photos"],
+  ...[
+    "list-units photos",
+    "list-unit-files tally",
+    "history photos",
+    "history --contents photos",
+    "ps photos",
+  ],
   "logs --tail 100 photos",
 ];
 const withoutJson = [

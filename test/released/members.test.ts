@@ -25,7 +25,7 @@ import { until } from "../core/raft/loopback.ts";
 import { createLife } from "../tools/sim/clock.ts";
 import { createSimulatedNetwork } from "../tools/sim/network.ts";
 import { lacking } from "./lacking.ts";
-import { clusters, type Release, releases, releasesWith, scripted080, withSyncVolume } from "./release.ts";
+import { clusters, type Release, releases, releasesWith, scripted, withSyncVolume } from "./release.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "flotilla-released-"));
 process.once("exit", () => rmSync(directory, { recursive: true }));
@@ -171,14 +171,15 @@ for (const release of clusters)
       await expectWhole(release, member).finally(() => member.consensus.close());
     });
 
-test(`${scripted080.commit}: the log gives the state that the release derived from it`, async () => {
-  const { consensus, replica } = await open(scripted080, "m1", "alone");
-  await until("the log is applied", () => consensus.status().applied >= scripted080.index);
-  const now = JSON.parse(replica.snapshot());
-  assert.equal(lacking(scripted080.state(), now), []);
-  assert.equal(now.downSince, scripted080.state().downSince);
-  await consensus.close();
-});
+for (const release of scripted)
+  test(`${release.commit}: the log gives the state that the release derived from it`, async () => {
+    const { consensus, replica } = await open(release, "m1", "alone");
+    await until("the log is applied", () => consensus.status().applied >= release.index);
+    const now = JSON.parse(replica.snapshot());
+    assert.equal(lacking(release.state(), now), []);
+    assert.equal(now.downSince, release.state().downSince);
+    await consensus.close();
+  });
 
 for (const release of releases)
   test(`${release.commit}: the three members elect a leader, raise the format and go on`, async () => {

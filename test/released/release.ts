@@ -37,14 +37,11 @@ export const withSyncVolume = recorded(
 );
 export const clusters = [...releases, withSyncVolume];
 
-/** A scripted log of 0.8.0, with the entries of format 13 that its cluster lacks. It has no listings. */
-export const scripted080 = recorded(
-  "91beda8-scripted",
-  "0.8.0",
-  "f632f382-4816-4617-9e74-55c154ee9c23",
-  34,
-  2,
-);
+/** Scripted logs, with the entries that the cluster of their release lacks. They have no listings. */
+export const scripted = [
+  recorded("91beda8-scripted", "0.8.0", "f632f382-4816-4617-9e74-55c154ee9c23", 34, 2),
+  recorded("ed57340-scripted", "0.9.0", "26bdb4b4-65d0-4d5b-b040-a3d4e72fcf01", 24, 2),
+];
 
 /** The releases of which this file was recorded. */
 export const releasesWith = (name: string) => releases.filter(({ path }) => existsSync(path(name)));

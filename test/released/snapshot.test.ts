@@ -15,7 +15,7 @@ import { silentLog } from "../../src/util/log.ts";
 import { until } from "../core/raft/loopback.ts";
 import { programArguments } from "../runner/compiled.ts";
 import { lacking } from "./lacking.ts";
-import { clusters, releasesWith, scripted080 } from "./release.ts";
+import { clusters, releasesWith, scripted } from "./release.ts";
 
 for (const { commit, version, index, term, path, listed, state } of clusters)
   test(`${commit}: snapshot show lists the contents of the cluster`, () => {
@@ -40,7 +40,7 @@ for (const { commit, version, index, term, path, listed, state } of clusters)
     assert.equal(idsOf(shown.machines), idsOf(listed("machines")));
   });
 
-for (const { commit, path, state } of [...clusters, scripted080])
+for (const { commit, path, state } of [...clusters, ...scripted])
   test(`${commit}: a restored cluster has everything, and waits for the machines`, async () => {
     const directory = mkdtempSync(join(tmpdir(), "flotilla-restored-"));
     // A cluster of one without its leader's work: so nobody goes to the machines.
@@ -57,6 +57,7 @@ for (const { commit, path, state } of [...clusters, scripted080])
       machines,
       rebootRound: _,
       rollouts: __,
+      heldBack: _heldBack,
       repairs: _repairs,
       downSince: _downSince,
       incidents: _incidents,
@@ -70,7 +71,7 @@ for (const { commit, path, state } of [...clusters, scripted080])
     const now = JSON.parse(replica.snapshot());
     assert.equal(lacking({ ...kept, restored: undefined }, { ...now, restored: undefined }), []);
     assert.is(now.rebootRound, null, "a rolling reboot of the old cluster does not continue");
-    assert.equal(now.rollouts, [], "nor does a rollout");
+    assert.equal([now.rollouts, now.heldBack], [[], []], "nor does a rollout");
     assert.equal(now.repairs, [], "nor does a repair");
     assert.equal(now.downSince, [], "nor does an outage");
     assert.equal(now.incidents, [], "nor does an incident");
