@@ -176,4 +176,17 @@ test("shell scripts of more than two lines are in .sh files", async () => {
   assert.equal((await Promise.all(found)).flat(), []);
 });
 
+test("no module takes a path from its URL without fileURLToPath, which decodes spaces", () => {
+  const urlAsPath = /import\.meta\.(url|resolve\([^)]*\))[\s,)]*\.pathname\b/;
+  const modules = [src, join(src, "../test")].flatMap((directory) =>
+    readdirSync(directory, { recursive: true, encoding: "utf8" })
+      .filter((file) => /\.(ts|mjs)$/.test(file))
+      .map((file) => join(directory, file)),
+  );
+  assert.equal(
+    modules.filter((file) => urlAsPath.test(readFileSync(file, "utf8"))),
+    [],
+  );
+});
+
 test.run();

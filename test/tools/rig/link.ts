@@ -1,7 +1,9 @@
 // Slow and faulty links. On first use, a machine's port moves to a bridge of its own, which link.py connects to the rig's network.
+
 import { spawn } from "node:child_process";
 import { closeSync, existsSync, openSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
 import { command } from "./command.ts";
 import { attachPort, portOf } from "./network.ts";
 import { readPidFile, signal, waitSync, writePidFile } from "./process.ts";
@@ -40,7 +42,7 @@ export interface Link {
   blackOut(seconds: number): Promise<void>;
 }
 
-const program = new URL("./link.py", import.meta.url).pathname;
+const program = fileURLToPath(new URL("./link.py", import.meta.url));
 const START_LIMIT_MS = 20_000;
 
 export function linkOf(directory: string, fullName: string): Link {
