@@ -34,7 +34,7 @@ import { askReady, reportLostProtection } from "./protection.ts";
 import { recoverState } from "./recovery.ts";
 import { findRelease } from "./release.ts";
 import { expectCurrentAuthority, renewExpired } from "./renewal.ts";
-import { beginRescue, completeRescue, isRescue } from "./rescue.ts";
+import { beginRescue, completeRescue, isRescue, resetReturned } from "./rescue.ts";
 import { forEachMachine, problemOfError, type Run, withoutFailed } from "./run.ts";
 import { warnIfUnstable } from "./stability.ts";
 import { inspectMachines, isBlank, type Site } from "./survey.ts";
@@ -51,7 +51,8 @@ async function bringUpAndRotate(
   run: Run,
   logins: readonly Login[],
 ): Promise<readonly MachineView[] | undefined> {
-  const sites = await inspectMachines(run, logins);
+  const inspect = (): Promise<readonly Site[]> => inspectMachines(run, logins);
+  const sites = await resetReturned(run, await inspect(), inspect);
   if (run.isRecovering) await recoverState(run, sites);
   let machines = await (isRescue(run) ? rescue(run, sites, logins) : bringUp(run, sites, true));
   while (!run.isDry && isCaRotating(run.state)) {

@@ -6,18 +6,21 @@ import { z } from "zod";
 import type { Client } from "../api/client/client.ts";
 import { type Backup, decodeBackup, encodeBackup } from "../core/cluster/snapshot-file.ts";
 import type { MachineRecord } from "../core/cluster/state.ts";
+import { retireScript } from "../core/lease/retire.ts";
 import { runScript } from "../core/machine/script.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { shellScript } from "../util/shell-script.ts";
 import { clientOf, ensureCredentials } from "./authority.ts";
 import { dataDirectory, releases } from "./member-files.ts";
 import { sshKeysOf } from "./plan.ts";
-import { type Run, waitFor } from "./run.ts";
-import { controlService, runStep } from "./run-steps.ts";
+import { forEachMachine, type Run, waitFor, withoutFailed } from "./run.ts";
+import { controlService, forgetMemberKeys, runStep } from "./run-steps.ts";
 import type { Site } from "./survey.ts";
 
 /** In the state directory, from the operator's consent to the end of the rescue. Any run of bootstrap continues from it. */
 const RECORD = "rescue.json";
+/** In the state directory: the IDs of the clusters that completed rescues have replaced, one on each line. */
+const FORMER_CLUSTERS = "former-clusters";
 const recordSchema = z.object({ snapshot: z.string(), lost: z.array(z.string()) });
 
 function readRecord({ state }: Run): z.infer<typeof recordSchema> | undefined {
@@ -43,18 +46,54 @@ export async function beginRescue(run: Run, sites: readonly Site[]): Promise<Bac
   const backup = decodeBackup(record.snapshot, RECORD);
   const former = backup.state.cluster;
   if (state.cluster === former) state.renewClusterId();
-  for (const { connection, machine, survey } of sites) {
-    if (survey.identity?.cluster !== former) continue;
-    const aside = `${dataDirectory}.rescued-${former.slice(0, 8)}`;
-    await controlService(connection, "stop");
-    await runStep(
-      connection,
-      shellScript("bootstrap/scripts/set-data-aside.sh", { DATA_DIRECTORY: dataDirectory }),
-      [aside],
-    );
-    report.changed(machine.name, `move the old cluster's log to ${aside}`);
-  }
+  for (const site of sites)
+    if (site.survey.identity?.cluster === former) await setLogAside(run, site, former);
   return membersWithData(run, sites).length > 0 ? undefined : backup;
+}
+
+async function setLogAside({ report }: Run, { connection, machine }: Site, former: string): Promise<void> {
+  const aside = `${dataDirectory}.rescued-${former.slice(0, 8)}`;
+  await controlService(connection, "stop");
+  await runStep(
+    connection,
+    shellScript("bootstrap/scripts/set-data-aside.sh", { DATA_DIRECTORY: dataDirectory }),
+    [aside],
+  );
+  report.changed(machine.name, `move the old cluster's log to ${aside}`);
+}
+
+/** Prepares the listed machines whose members a rescue has removed, so that they can join as new ones. Returns the sites to go on with. */
+export async function resetReturned(
+  run: Run,
+  sites: readonly Site[],
+  inspect: () => Promise<readonly Site[]>,
+): Promise<readonly Site[]> {
+  const formerClusters = run.state.read(FORMER_CLUSTERS)?.split("\n") ?? [];
+  const returned = sites.flatMap((site) => {
+    const former = site.survey.identity?.cluster;
+    return former && formerClusters.includes(former) ? [{ ...site, former }] : [];
+  });
+  if (returned.length === 0) return sites;
+  await forEachMachine(run, returned, async (site) => {
+    const { connection, machine, former } = site;
+    if (!run.isDry) {
+      await runScript(connection, {
+        shell: "bash",
+        text: retireScript(),
+        args: [former, run.state.cluster],
+        limitMs: 120_000,
+        failure: { code: "step-failed" },
+      });
+      await forgetMemberKeys(connection);
+      await setLogAside(run, site, former);
+    }
+    run.report.changed(
+      machine.name,
+      "retire the member that the rescue removed, so that the machine can rejoin",
+    );
+  });
+  if (run.isDry) return sites.filter(({ machine }) => !returned.some((site) => site.machine === machine));
+  return withoutFailed(run, await inspect());
 }
 
 const membersWithData = ({ state }: Run, sites: readonly Site[]): Site[] =>
@@ -77,7 +116,8 @@ async function recordRescue(run: Run, sites: readonly Site[]): Promise<void> {
   if (!run.isDry) {
     if (lost.length > 0)
       run.report.warn("cluster", {
-        message: `${listNames(lost)} must stay powered off until reinstalled; otherwise exclusive units may run twice`,
+        message: `${listNames(lost)} must be powered off, not only unreachable; otherwise exclusive units may run twice`,
+        hint: "a member that returns retires only if it reaches a survivor; to take it back, list it in cluster.toml again and run bootstrap",
       });
     if (!(await run.confirm(`R${plan.slice(1)}`)))
       throw new FlotillaError("not-confirmed", "nothing was changed", {
@@ -170,8 +210,9 @@ function revokeLostKeys(backup: Backup, survivingSshKeys: readonly string[]): Ba
 
 /** Adopts the surviving machines, and removes the lost ones. Does nothing unless a rescue is under way. */
 export async function completeRescue(run: Run, client: Client): Promise<void> {
-  const { lost } = readRecord(run) ?? {};
-  if (!lost) return;
+  const record = readRecord(run);
+  if (!record) return;
+  const { lost, snapshot } = record;
   const operator = `${process.env["SUDO_USER"] ?? userInfo().username}@${hostname()}`;
   for (const { id, name, address, bootId, status } of (await client.machines()).machines) {
     const path = { id };
@@ -195,6 +236,8 @@ export async function completeRescue(run: Run, client: Client): Promise<void> {
     const { machines } = await client.machines();
     return machines.every(({ id, status }) => status !== "waiting" && !lost.includes(id)) || undefined;
   });
+  const former = decodeBackup(snapshot, RECORD).state.cluster;
+  run.state.write(FORMER_CLUSTERS, `${run.state.read(FORMER_CLUSTERS) ?? ""}${former}\n`);
   run.state.remove(RECORD);
   run.report.warn("cluster", {
     message: "services whose newest data may be lost wait for your consent",

@@ -20,6 +20,7 @@ import type { Log } from "../util/log.ts";
 import type { Config } from "./config.ts";
 import { certificateOf, publicKeyOf, readCredentials, readSshIdentity } from "./keys.ts";
 import { lastProbeAt } from "./monitor/monitor.ts";
+import { type ReturnedMembers, retire, trackReturnedMembers } from "./retirement.ts";
 
 /** The pause between two probes of the disk, and two syncs that are just short of being reported as hung. */
 const PROBE_AGE_MS_MAX = 15_000;
@@ -58,7 +59,12 @@ export async function join(
   config: Config,
   log: Log,
   end: (reason: FlotillaError) => void,
-): Promise<{ readonly consensus: Consensus; readonly replica: Replica; readonly cluster: string }> {
+): Promise<{
+  readonly consensus: Consensus;
+  readonly replica: Replica;
+  readonly cluster: string;
+  readonly returned: ReturnedMembers;
+}> {
   const disk = openDisk(config.data_dir);
   const { cluster, id } = await identify(config);
   if (!config.listen && (await isBlank(disk))) await found(config);
@@ -70,6 +76,7 @@ export async function join(
   });
   const slowdown = (): number => electionSlowdown(replica.state.lease);
   const own = { id, announced, slowdown, clock: systemClock, random: Math.random, log };
+  const returned = trackReturnedMembers(replica, systemClock, log);
   const transport =
     config.listen && credentials
       ? createTlsTransport({
@@ -79,6 +86,8 @@ export async function join(
           address: addressOf(config),
           credentials,
           isRevoked: (certificate) => isRevoked(replica.state, certificate),
+          isSuperseded: returned.recognize,
+          onSuperseded: () => retire(cluster, systemClock, log, end),
         })
       : loneTransport;
   const probedAt = await lastProbeAt(config.data_dir);
@@ -92,5 +101,5 @@ export async function join(
     onRemoved: () =>
       end(new FlotillaError("member-removed", "this member was removed from the cluster", { at: id })),
   });
-  return { consensus, replica, cluster };
+  return { consensus, replica, cluster, returned };
 }

@@ -56,7 +56,7 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
   await lockDataDirectory(config.data_dir);
   const lastRunAt = await lastProbeAt(config.data_dir);
   const identity = readSshIdentity(config);
-  const { consensus, replica, cluster } = await join(config, plainLog, end);
+  const { consensus, replica, cluster, returned } = await join(config, plainLog, end);
   const log = withNames(plainLog, replica.state);
   logEvents(replica, log, systemClock.wall());
   const findMember = createMemberFinder(consensus, config.tls && readCredentials(config.tls));
@@ -67,7 +67,7 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
   const hasLeader = () => consensus.status().leader !== undefined;
   const ttlMs = (): number => replica.state.lease.ttlMs;
   const logins = keepLogins({ identity, budget, log, hasLeader, ttlMs }, replica);
-  const monitor = createMonitor(config, findMember, logins, {
+  const monitor = createMonitor(config, findMember, logins, returned, {
     consensus,
     replica,
     clock: systemClock,

@@ -24,7 +24,7 @@ function allRoutes() {
   const metrics = { text: async () => "", contentType: "" };
   const names = createNames({ consensus, replica, leading, credentials: undefined });
   const config = configSchema.parse({ data_dir: "/nonexistent" });
-  const monitor = createMonitor(config, undefined, undefined, {
+  const monitor = createMonitor(config, undefined, undefined, undefined, {
     consensus,
     replica,
     leading,

@@ -269,6 +269,7 @@ export function findProblems(cluster: ClusterView, nowMs: number = Date.now()): 
     found.detail ? { ...found, detail: inTermsOf(ofProjects.get(found.unit ?? ""), found.detail) } : found;
   return [
     ...(leader === null ? [noQuorum] : members.flatMap((member) => [...memberProblems(member, machines)])),
+    ...returnProblems(members),
     ...maintenanceProblems(machines),
     ...leaseProblems(machines),
     ...machines.flatMap((machine) => [...machineProblems(machine)]),
@@ -361,6 +362,18 @@ function* leaseProblems(machines: readonly MachineView[]): Generator<Problem> {
     machine,
     detail: `if the cluster is slow, ${remedy}`,
   });
+}
+
+function* returnProblems(members: readonly WatchedMember[]): Generator<Problem> {
+  for (const member of new Set(members.flatMap(({ returnedMembers = [] }) => returnedMembers)))
+    yield problem(
+      "member-returned",
+      `removed member ${member} has returned, and may run exclusive units a second time`,
+      {
+        member,
+        detail: "it was told to retire; if this lasts for more than a minute, power off its machine",
+      },
+    );
 }
 
 function* memberProblems(view: WatchedMember, machines: readonly MachineView[]): Generator<Problem> {

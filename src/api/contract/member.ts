@@ -40,12 +40,17 @@ const loginFailures = z
   .record(z.string(), z.string())
   .optional()
   .describe("why new SSH logins of the member fail, by machine ID");
+const returnedMembers = z
+  .array(z.string())
+  .optional()
+  .describe("the members that a rescue has removed, and that have contacted this member in the last 30 s");
 /** Members poll each other for these facts, which must stay available when the log cannot be written. */
 export const memberReport = z.object({
   member: z.string(),
   disk: memberDisk.loose().optional(),
   webhookError: z.string().optional(),
   loginFailures,
+  returnedMembers,
   notifiedUpTo: z
     .string()
     .optional()
@@ -73,6 +78,7 @@ export const memberView = z.strictObject({
   disk: memberDisk.optional().describe("absent if the member does not respond or runs an older version"),
   webhookError: z.string().optional().describe("why the member's last webhook delivery failed"),
   loginFailures,
+  returnedMembers,
 });
 export const membersAnswer = z.strictObject({
   members: z.array(memberView),

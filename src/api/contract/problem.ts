@@ -7,6 +7,7 @@ export type Severity = (typeof severities)[number];
 /** Every kind of problem with its usual severity, in the order of display. The names are part of the API. */
 export const problemKinds = {
   "no-quorum": "critical",
+  "member-returned": "critical",
   maintenance: "warning",
   "maintenance-unconfirmed": "warning",
   "member-down": "warning",

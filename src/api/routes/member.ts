@@ -35,9 +35,14 @@ export function viewMembers({ consensus, reports }: Leading): MemberView[] {
   return consensus.members().map((member) => {
     const health = consensus.health(member.id);
     if (!health) throw notLeader(leader ?? "");
-    const { disk, webhookError, loginFailures: failures = {} } = reports?.get(member.id) ?? {};
+    const {
+      disk,
+      webhookError,
+      returnedMembers,
+      loginFailures: failures = {},
+    } = reports?.get(member.id) ?? {};
     const loginFailures = Object.keys(failures).length > 0 ? failures : undefined;
-    return { ...viewMember(member, health, leader), disk, webhookError, loginFailures };
+    return { ...viewMember(member, health, leader), disk, webhookError, loginFailures, returnedMembers };
   });
 }
 

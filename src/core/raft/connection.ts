@@ -29,7 +29,7 @@ export const helloSchema = z.object({
 export type Hello = z.infer<typeof helloSchema>;
 
 /** The receiver answers with one byte for all messages within `answerMs`. */
-export const answers = { alive: 0, removed: 1 } as const;
+export const answers = { alive: 0, removed: 1, superseded: 2 } as const;
 /** Far below `silenceMs`. An answer to each message would cost as much as the messages themselves. */
 export const answerMs = 100;
 
@@ -46,6 +46,8 @@ export interface ConnectionOptions {
   readonly slowdown?: () => number;
   readonly onConnected: () => void;
   readonly onRemoved: () => void;
+  /** The peer, which has this certificate, says that a rescue has replaced this member's cluster. */
+  readonly onSuperseded: (certificate: string) => void;
 }
 
 /** A connection to another member, which is replaced when it ends or falls silent. */
@@ -100,7 +102,8 @@ export function keepConnection(options: ConnectionOptions): PeerConnection {
   const failed = (error: Error): void =>
     log("debug", `could not connect to a peer: ${error.message}`, { peer: hello.to, address });
   const connected = (plain: Socket): void => {
-    socket = startTls(plain, options);
+    const secure = startTls(plain, options);
+    socket = secure;
     expectAnswer();
     socket.on("secureConnect", () => {
       stopWaiting();
@@ -109,6 +112,8 @@ export function keepConnection(options: ConnectionOptions): PeerConnection {
       options.onConnected();
     });
     socket.on("data", (bytes) => {
+      if (bytes.includes(answers.superseded))
+        return options.onSuperseded(secure.getPeerCertificate().fingerprint256);
       stopWaiting();
       delayMs = firstDelayMs;
       answeredAtMs = clock.now();

@@ -4,6 +4,7 @@ import { createServer, type Server, type TLSSocket } from "node:tls";
 import type { Clock } from "../../util/clock.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import type { Log } from "../../util/log.ts";
+import { supports } from "../format.ts";
 import { readAddress } from "./address.ts";
 import { type Announcement, haveCommonFormat } from "./announcement.ts";
 import { answerMs, answers, type Credentials, type Hello, helloSchema, speaksFor } from "./connection.ts";
@@ -26,6 +27,10 @@ export interface TlsTransportOptions {
   readonly announced: Announcement;
   /** Whether the certificate with this fingerprint is revoked. */
   readonly isRevoked?: (certificate: string) => boolean;
+  /** Whether a rescue has removed this member of another cluster (raft.md, rule 12). */
+  readonly isSuperseded?: (member: string, certificate: string) => boolean;
+  /** A rescue has removed this member. It is called once, and the transport then sends only greetings. */
+  readonly onSuperseded?: () => void;
   readonly slowdown?: () => number;
   readonly clock: Clock;
   readonly random: () => number;
@@ -44,6 +49,7 @@ export function createTlsTransport(options: TlsTransportOptions): Transport {
   const strangers = new Map<string, Peer>();
   let handler: TransportHandler | undefined;
   let server: Server | undefined;
+  let isRetiring = false;
   /** All accepted connections, also those whose sender is not known yet. */
   const accepted = new Set<Socket>();
   /** The greeting of each sender's newest connection for heartbeats. The end of a replaced one may arrive much later. */
@@ -62,6 +68,11 @@ export function createTlsTransport(options: TlsTransportOptions): Transport {
         onSnapshotSent: (peer, isSent) => handler?.snapshotSent(peer, isSent),
         onConnected: () => handler?.connected(),
         onRemoved: () => handler?.removed(),
+        onSuperseded: (certificate) => {
+          if (isRetiring || options.isRevoked?.(certificate)) return;
+          isRetiring = true;
+          options.onSuperseded?.();
+        },
       })
     );
   };
@@ -113,7 +124,7 @@ export function createTlsTransport(options: TlsTransportOptions): Transport {
     },
     send: (message: Message) => {
       const peer = peers.get(message.to) ?? strangers.get(message.to);
-      if (peer?.send(message)) return;
+      if (!isRetiring && peer?.send(message)) return;
       handler?.unreachable(message.to);
       if (message.type === MessageType.MsgSnap) handler?.snapshotSent(message.to, false);
     },
@@ -138,10 +149,14 @@ function listenTls({ credentials, log }: TlsTransportOptions, onSocket: (socket:
   return server;
 }
 
+/** An earlier release can only exit. That is enough, because its leases expire. */
+const retirementAnswer = ({ formats }: Announcement): number =>
+  supports({ format: formats.max }, "endless-holds") ? answers.superseded : answers.removed;
+
 /** Reads the hello and then messages. A sender that breaks the protocol is disconnected. */
 function readMessages(
   socket: TLSSocket,
-  { cluster, id, clock, log, announced, isRevoked = () => false }: TlsTransportOptions,
+  { cluster, id, clock, log, announced, isRevoked = () => false, isSuperseded }: TlsTransportOptions,
   acquaintance: {
     readonly door: StrangerLimit;
     arrive(hello: Hello): void;
@@ -157,6 +172,8 @@ function readMessages(
   const greet = (text: string) => {
     const said = helloSchema.parse(JSON.parse(text));
     const certificate = socket.getPeerCertificate();
+    if (said.cluster !== cluster && isSuperseded?.(said.from, certificate.fingerprint256))
+      return void socket.end(Buffer.of(retirementAnswer(said.announced)));
     if (isRevoked(certificate.fingerprint256))
       throw new FlotillaError("peer-refused", `the certificate of ${said.from} was revoked`);
     if (said.cluster !== cluster || said.to !== id || !speaksFor(certificate, said.from))
@@ -179,6 +196,7 @@ function readMessages(
   };
   const read = createFrameReader(
     (text) => {
+      if (socket.writableEnded) return;
       if (!hello) return greet(text);
       const message = decodeMessage(text);
       if (message.from !== hello.from || message.to !== id)

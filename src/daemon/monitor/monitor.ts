@@ -11,6 +11,7 @@ import { openDisk } from "../../core/raft/disk.ts";
 import { type Clock, sleep } from "../../util/clock.ts";
 import { describeError } from "../../util/error.ts";
 import type { Config } from "../config.ts";
+import type { ReturnedMembers } from "../retirement.ts";
 import { type Notifier, type NotifierOptions, openNotifier, progressFile } from "./notifier.ts";
 import { createQuorumLog } from "./quorum.ts";
 
@@ -30,6 +31,7 @@ export function createMonitor(
   config: Config,
   findMember: FindMember,
   logins: Logins,
+  returned: ReturnedMembers,
   options: NotifierOptions,
 ): Monitor {
   const { consensus, clock, log } = options;
@@ -41,6 +43,7 @@ export function createMonitor(
     member: consensus.id,
     disk: probe.report(),
     loginFailures: logins.failures(),
+    ...(returned.list().length > 0 && { returnedMembers: returned.list() }),
     ...notifier?.report(),
   });
 
