@@ -89,8 +89,15 @@ async function fetchDataset({ client }: Session, given: string): Promise<Dataset
   return datasets[0] as DatasetView;
 }
 
-async function acceptLoss(given: string, options: Options & WaitOptions, command: Command): Promise<void> {
+async function acceptLoss(given: string[], options: Options & WaitOptions, command: Command): Promise<void> {
   const session = await openSession(command);
+  const names: string[] = [];
+  // All consents come first, because one service may need another to start.
+  for (const unit of given) names.push(await consentToLoss(session, unit, options));
+  if (options.block) for (const name of names) await awaitStart(session, name, options);
+}
+
+async function consentToLoss(session: Session, given: string, options: Options): Promise<string> {
   const { name, waiting } = await fetchDataset(session, given);
   if (waiting === null)
     throw new FlotillaError("data-not-waiting", `${name} is not waiting for a data loss to be accepted`, {
@@ -100,7 +107,10 @@ async function acceptLoss(given: string, options: Options & WaitOptions, command
   await requireConsent(`Start ${name} without its newest data`, options.yes, session.signal);
   await session.client.call("POST /v1/datasets/:name/accept-loss", { path: { name } });
   print(`Data loss accepted for ${name}`);
-  if (!options.block) return;
+  return name;
+}
+
+async function awaitStart(session: Session, name: string, options: WaitOptions): Promise<void> {
   const [unit] = await knownUnits(session.client, [name]);
   const goal = unit?.desired === "launched" ? "launched" : "loaded";
   const timeoutMs = timeoutMsOf(options);
@@ -249,11 +259,11 @@ function oneDirectory(dataset: DatasetView, id: string, path: string | undefined
 }
 
 export function define(command: Command): void {
-  const change = (name: string, description: string): Command =>
+  const change = (name: string, description: string, units = "<unit>"): Command =>
     command
       .command(name)
       .description(description)
-      .argument("<unit>", "service name")
+      .argument(units, "service name")
       .option("-y, --yes", "do not ask for confirmation");
   addListing(
     command
@@ -261,9 +271,9 @@ export function define(command: Command): void {
       .description("list datasets with their newest data, replicas and set-aside directories"),
     listing,
   );
-  addWaitOptions(change("accept-loss", "allow a waiting service to start without its newest data")).action(
-    acceptLoss,
-  );
+  addWaitOptions(
+    change("accept-loss", "allow a waiting service to start without its newest data", "<unit...>"),
+  ).action(acceptLoss);
   addWaitOptions(
     change(
       "import",
