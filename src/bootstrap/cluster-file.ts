@@ -150,7 +150,8 @@ const listed = z
     name: memberName.optional(),
     port: port.optional(),
     user: user.optional(),
-    member: z.boolean().default(false),
+    member: z.boolean().optional(),
+    witness: z.boolean().default(false),
     metadata: z.record(z.string().regex(/^[^=\s,]+$/), z.string()).default({}),
     /** In addition to those of all machines. */
     packages,
@@ -163,13 +164,22 @@ const listed = z
     /** Replaces the pool of all machines. */
     pool: poolSettings.optional(),
   })
-  .transform(({ member, host_key, clock_ppm, public_address, ssh_host, ...machine }) => ({
+  .refine(({ witness, member }) => !witness || member !== false, {
+    path: ["member"],
+    error: "must not be false, because a witness is a member",
+  })
+  .refine(({ witness, pool }) => !witness || !pool, {
+    path: ["pool"],
+    error: "must not be set, because a witness holds no data",
+  })
+  .transform(({ member, witness, host_key, clock_ppm, public_address, ssh_host, ...machine }) => ({
     ...machine,
     ...(ssh_host !== undefined && { sshHost: ssh_host }),
     ...(public_address !== undefined &&
       public_address !== machine.address && { publicAddress: public_address }),
     name: machine.name ?? nameOfAddress(machine.address),
-    isMember: member,
+    isMember: member ?? witness,
+    ...(witness && { isWitness: true }),
     hostKey: host_key,
     clockPpm: clock_ppm,
   }));
@@ -334,6 +344,9 @@ function faultsAmong(machines: readonly ListedMachine[]): string[] {
   };
   return [
     ...count,
+    ...(machines.every(({ isWitness }) => isWitness)
+      ? ["machine: all machines are witnesses, so no unit could run"]
+      : []),
     ...twice("name", ({ name }) => name),
     ...twice("address", ({ address, port }) => `${address} port ${port}`),
   ];

@@ -56,6 +56,7 @@ function differences(
       : differs("name", view.name ?? nameOfAddress(view.address), machine.name)),
     ...differs("host key", view.fingerprint, parseHostKey(hostKey).fingerprint),
     ...differs("metadata", formatMetadata(view.metadata), formatMetadata(machine.metadata)),
+    ...differs("witness", String(view.isWitness ?? false), String(machine.isWitness ?? false)),
     ...differs("exclusive", String(view.isExclusiveCapable), String(canFence(facts))),
     ...differs("clock drift", `${view.clockRatePpm} ppm`, `${clockPpmOf(machine, facts)} ppm`),
   ];
@@ -122,8 +123,9 @@ export async function enrolMachines(run: Run, client: Client, sites: readonly Si
   const { machines } = await client.machines();
   const isNamed = await knowsNames(client);
   const todo = planEnrolment(sites, machines);
-  await forEachMachine(run, todo, async ({ machine, hostKey, because }) => {
+  await forEachMachine(run, todo, async ({ machine, hostKey, facts, because }) => {
     const { address, port, user, metadata, clockPpm, name } = machine;
+    const wasWitness = machines.some(({ id, isWitness }) => id === facts.machineId && isWitness);
     await client.call("POST /v1/machines", {
       body: {
         address,
@@ -133,6 +135,8 @@ export async function enrolMachines(run: Run, client: Client, sites: readonly Si
         metadata,
         clockPpm,
         name: isNamed ? name : undefined,
+        // Older members refuse the field.
+        isWitness: machine.isWitness ?? (wasWitness ? false : undefined),
       },
     });
     report.changed(name, describeEnrolment(because));

@@ -63,7 +63,7 @@ ${leaseSettings(standardLease).join("\n")}
 # url = "https://alerts.example.org/flotilla"
 # headers = { Authorization = "Bearer ..." }
 
-# Use one, three or five members; three tolerate one failure. A member needs an IP address. Bootstrap installs Node if necessary.
+# Automatic failover needs three or five members. A member needs an IP address. Bootstrap installs Node if necessary.
 [[machine]]
 address = "192.0.2.11"
 name = "m1"                   # default: the address
@@ -81,6 +81,7 @@ address = "192.0.2.13"
 name = "m3"
 member = true
 metadata = { disk = "ssd", rack = "2" }    # matched by MachineMetadata= in units
+# witness = false             # true: a member that only votes, with no units and no pool
 
 # A worker only runs units, and needs only systemd and sshd.
 [[machine]]

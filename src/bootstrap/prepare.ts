@@ -91,7 +91,7 @@ type Output = (key: "change" | "warning" | "refused" | "hint" | "lacks") => stri
 /** Creates, mounts and enlarges the pools of cluster.toml. A pool is never removed, replaced or made smaller. */
 export async function preparePools(run: Run, sites: readonly Site[]): Promise<void> {
   const { report } = run;
-  const able = withoutFailed(run, sites);
+  const able = withoutFailed(run, sites).filter(({ machine }) => !machine.isWitness);
   await forEachMachine(run, able, async (site) => {
     const { name, pool = run.file.pool } = site.machine;
     let output = await runPoolScript(site, "plan", pool);

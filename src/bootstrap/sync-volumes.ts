@@ -28,7 +28,7 @@ const ports = { firstPort: FIRST_PORT, port: FIRST_PORT + VOLUMES_MAX - 1 };
 const INTERFACE_PREFIX = "flsync";
 
 export async function prepareSyncVolumes(run: Run, sites: readonly Site[]): Promise<void> {
-  const able = withoutFailed(run, sites);
+  const able = withoutFailed(run, sites).filter(({ machine }) => !machine.isWitness);
   await forEachMachine(run, able, (site) => declareNetwork(run, site));
   const found = await forEachMachine(run, able, (site) =>
     orWarn(run, site, "cannot check what DataStandby=sync needs", checkMachine(run, site)),

@@ -143,10 +143,15 @@ export function judgeNames(machines: readonly ListedMachine[]): MachineProblem |
 /** Warns of an even number of members, because it survives no more failures than one member less. */
 export function judgeCount(members: number): MachineProblem | undefined {
   if (members % 2 === 1) return undefined;
+  if (members === 2)
+    return {
+      message:
+        "two members cannot fail over automatically; if one is lost, its services wait for bootstrap --rescue",
+      hint: "for automatic failover, add a third member; a small machine with witness = true is enough",
+    };
   const half = members / 2;
-  const survived = half === 1 ? "no failures" : `only ${half - 1} failure`;
   return {
-    message: `a cluster of ${members} members has a quorum of ${half + 1} and tolerates ${survived}`,
+    message: `a cluster of ${members} members has a quorum of ${half + 1} and tolerates only ${half - 1} failure`,
     hint: `use an odd number of members: ${members + 1} members tolerate one more failure`,
   };
 }

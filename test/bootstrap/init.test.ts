@@ -136,9 +136,9 @@ test("the example admits clients from every network that init takes for private"
   assert.match(text, /^IPAddressAllow=localhost .*100\.64\.0\.0\/10/m);
 });
 
-test("the number of members is odd, and names are distinct", () => {
+test("up to three machines are members, and names are distinct", () => {
   const membersOf = (count: number) => draftMachines(onLan(count)).filter(({ isMember }) => isMember).length;
-  assert.equal([1, 2, 3, 4, 9].map(membersOf), [1, 1, 3, 3, 3]);
+  assert.equal([1, 2, 3, 4, 9].map(membersOf), [1, 2, 3, 3, 3]);
   const namesOf = (hostName: string) =>
     draftMachines(onLan(2, `host-name ${hostName}`)).map(({ name }) => name);
   assert.equal(namesOf("web#.example.org"), ["web1", "web2"]);
@@ -195,6 +195,36 @@ test("the pool fits the smallest machine, and leaves room for images", () => {
   assert.is(poolOf(disk(10, 7)).size, "2G");
   assert.is(poolOf(disk(1000, 110)).size, "10G");
   assert.is(poolOf(disk(4000, 3900)).size, "100G");
+});
+
+test("one small disk among three or more makes a witness", () => {
+  const rolesOf = (...freeGib: number[]) => {
+    const found = freeGib.map((free, index) => onLan(index + 1, disk(free + 2, free))[index]);
+    const machines = draftMachines(found);
+    const text = formatClusterFile({ name: "a", machines, pool: { size: "8G" }, packagesOf: () => [] });
+    return parseClusterFile(parseToml(text), "cluster.toml")
+      .machines.map(({ isWitness, isMember }) => (isWitness ? "witness" : isMember ? "member" : "worker"))
+      .join(" ");
+  };
+  assert.is(rolesOf(5, 75, 75), "witness member member");
+  assert.is(rolesOf(75, 75, 75, 5), "member member worker witness");
+  for (const free of [
+    [75, 5],
+    [75, 5, 5],
+    [8, 8, 6],
+    [75, 75, 20],
+  ])
+    assert.not.match(rolesOf(...free), "witness");
+});
+
+test("a witness is a member without a pool, and needs other machines", () => {
+  const witness = { address: "10.0.0.3", witness: true };
+  const other = { address: "10.0.0.1", member: true };
+  const parse = (...machine: object[]) => parseClusterFile({ name: "a", machine }, "cluster.toml");
+  assert.ok(parse(witness, other).machines[0].isMember);
+  assert.throws(() => parse({ ...witness, member: false }, other), /member: must not be false/);
+  assert.throws(() => parse({ ...witness, pool: { size: "2G" } }, other), /pool: must not be set/);
+  assert.throws(() => parse(witness), /all machines are witnesses/);
 });
 
 test("if one machine cannot have a pool, none gets one, and the cluster file says why", () => {

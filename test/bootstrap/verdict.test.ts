@@ -49,7 +49,7 @@ test("Node 20.10 will do, and newer ones; where there is none, bootstrap brings 
 
 test("an even number of members is worth a word", () => {
   assert.equal([1, 3, 5].map(judgeCount), [undefined, undefined, undefined]);
-  assert.is(judgeCount(2)?.message, "a cluster of 2 members has a quorum of 2 and tolerates no failures");
+  assert.match(judgeCount(2)?.message ?? "", "two members cannot fail over automatically");
   assert.match(judgeCount(4)?.message ?? "", "has a quorum of 3 and tolerates only 1 failure");
 });
 

@@ -463,6 +463,7 @@ function loginProblem(view: MachineView, members: readonly WatchedMember[]): Pro
 
 function* unitProblems({ units, machines }: ClusterView): Generator<Problem> {
   const replicas = countReplicas(units);
+  const canFailOver = machines.filter(({ isWitness }) => !isWitness).length > 1;
   const unavailable = new Set(machines.filter(isUnavailable).map(({ id }) => id));
   const unreachable = (unit: UnitView): Problem | undefined => {
     const { name, machine } = unit;
@@ -491,11 +492,7 @@ function* unitProblems({ units, machines }: ClusterView): Generator<Problem> {
     } else if (found) yield found;
     // The instances of a replica set share one backup.
     if (unit.replication && unit.replication.role !== "primary" && !unit.undone) continue;
-    yield* dataProblems(
-      unit,
-      machines.length > 1,
-      backedUp.has(unit.name) || backedUp.has(unit.replicaOf ?? ""),
-    );
+    yield* dataProblems(unit, canFailOver, backedUp.has(unit.name) || backedUp.has(unit.replicaOf ?? ""));
   }
 }
 

@@ -46,6 +46,10 @@ export const enrolRequest = probeRequest.extend({
     .describe("the host key in known_hosts format, without the host: `ssh-ed25519 AAAA...`"),
   metadata: z.record(z.string(), z.string()),
   clockPpm: z.int().min(0).optional().describe("the machine's maximum clock drift, in parts per million"),
+  isWitness: z
+    .boolean()
+    .optional()
+    .describe("true: the machine runs no units; if omitted, an enrolled machine keeps its setting"),
 });
 export const adoptRequest = z.strictObject({
   from: z
@@ -127,6 +131,7 @@ export const machineView = machineRef.extend({
     ),
   units: z.int().describe("the number of units placed on the machine, excluding global units"),
   isExclusiveCapable: z.boolean(),
+  isWitness: z.boolean().optional().describe("true if the machine only hosts a member, and runs no units"),
   clockRatePpm: z.number().describe("the machine's maximum clock drift, in parts per million"),
   fence: fenceView.nullable(),
   takeoverInMs: z

@@ -80,7 +80,13 @@ function coreRequests(identity: Identity, to: ConnectOptionsOf) {
       return { hostKey: probe.hostKey, fingerprint: probe.fingerprint, machineId: probe.machineId ?? null };
     },
     /** Examines a machine that is to be enrolled: its id, and whether it can fence exclusive units. */
-    enrolment: async ({ metadata, clockPpm, name, ...target }: EnrolRequest): Promise<Enrolment> => {
+    enrolment: async ({
+      metadata,
+      clockPpm,
+      name,
+      isWitness,
+      ...target
+    }: EnrolRequest): Promise<Enrolment> => {
       // Not paced, because this is how an operator repairs a machine whose logins fail.
       const facts = await overSsh(unpaced(target), checkMachine);
       if (!facts.isRoot)
@@ -95,6 +101,7 @@ function coreRequests(identity: Identity, to: ConnectOptionsOf) {
         isExclusiveCapable: canFence(facts),
         clockRatePpm: clockErrorPpm(clockPpm, facts.time.slewPpmMax),
         ...(name === undefined ? {} : { name }),
+        ...(isWitness === undefined ? {} : { isWitness }),
       };
     },
   };

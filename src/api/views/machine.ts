@@ -32,6 +32,7 @@ function agreedMachine({ tally, placedOn, state }: View, machine: MachineRecord)
     hostKey,
     units: placedOn(id).size,
     isExclusiveCapable,
+    ...(machine.isWitness && { isWitness: true }),
     clockRatePpm: countedClockPpm(machine.clockRatePpm),
     fence: fence && { ...fence, secrets: Object.keys(fence.secrets) },
     capacity,
@@ -78,7 +79,7 @@ export function viewMachine(
     member: member?.id ?? null,
     role: member?.role ?? null,
     takeoverInMs: takeoverInMs(id) ?? null,
-    drain: drains.progress(id) ?? null,
+    drain: machine.isWitness ? null : (drains.progress(id) ?? null),
     ...(late && {
       lateRenewal: { afterMs: late.afterMs, ttlMs: late.ttlMs, suggestedTtlMs: suggestTtlMs(late) },
     }),

@@ -7,7 +7,7 @@ import { contains } from "../firewall.ts";
 import type { Login } from "../login.ts";
 import type { Description } from "./description.ts";
 import { leaseSettings } from "./lease.ts";
-import type { PoolChoice } from "./pool.ts";
+import { chooseWitness, type PoolChoice } from "./pool.ts";
 
 // Decides what the first cluster file says about the machines, and writes its text.
 
@@ -24,6 +24,7 @@ export interface DraftMachine extends FoundMachine {
   readonly name: string;
   readonly address: string;
   readonly isMember: boolean;
+  readonly isWitness: boolean;
 }
 
 export interface Draft {
@@ -78,14 +79,17 @@ function chooseAddresses(machines: readonly FoundMachine[]): string[] {
   });
 }
 
-/** The first three machines become members. Of two, only one does, because two members tolerate no failure either. */
+/** The first three machines become members. Both of two do, so that a rescue can continue from either. A witness replaces the third. */
 export function draftMachines(machines: readonly FoundMachine[]): DraftMachine[] {
   const [names, addresses] = [chooseNames(machines), chooseAddresses(machines)];
+  const witness = chooseWitness(machines);
+  const members = [...new Set([witness ?? [], machines].flat())].slice(0, 3);
   return machines.map((machine, index) => ({
     ...machine,
     name: names[index] ?? "",
     address: addresses[index] ?? "",
-    isMember: index < (machines.length < 3 ? 1 : 3),
+    isMember: members.includes(machine),
+    isWitness: machine === witness,
   }));
 }
 
@@ -150,6 +154,7 @@ export function formatClusterFile({
       ...setting("port", machine.port === port ? undefined : machine.port),
       ...setting("packages", own.length === 0 ? undefined : own),
       `member = ${machine.isMember}`,
+      ...(machine.isWitness ? ["witness = true"] : []),
       ...setting("host_key", machine.hostKey),
       "",
     ];
@@ -175,7 +180,8 @@ export function formatClusterFile({
     ...setting("jump", jump),
     "",
     "# The machines reach each other at address. This host connects to public_address, if there is one.",
-    "# Members take the cluster's decisions: use one, three or five. Three tolerate the failure of one.",
+    "# Members take the cluster's decisions. Automatic failover needs three or five.",
+    "# A member with witness = true only votes. It runs no units and has no pool, so a small machine is enough.",
     "# To add a machine, add a table with its name and address. Bootstrap then asks you to confirm its host key.",
     ...machines.flatMap(tableOf),
   ].join("\n");

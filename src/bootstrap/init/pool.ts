@@ -34,7 +34,21 @@ function obstacleOn(storage: Storage): string | undefined {
   return undefined;
 }
 
-/** All machines get the same pool or none, because each may have to hold the data of any service. */
+/** The only machine of three or more that is too small for a pool, if all others can have one and are much larger. */
+export function chooseWitness<One extends { readonly storage: Storage }>(
+  machines: readonly One[],
+): One | undefined {
+  const [smallest, ...others] = machines.toSorted((a, b) => sizeGibOn(a.storage) - sizeGibOn(b.storage));
+  if (!smallest || others.length < 2) return undefined;
+  const { storage } = smallest;
+  if (storage.hasPool || storage.fileSystem === undefined || sizeGibOn(storage) >= SIZE_GIB_MIN)
+    return undefined;
+  const isLarge = (other: One): boolean =>
+    obstacleOn(other.storage) === undefined && other.storage.freeBytes >= 2 * storage.freeBytes;
+  return others.every(isLarge) ? smallest : undefined;
+}
+
+/** All machines that run units get the same pool or none, because each may have to hold the data of any service. */
 export function choosePool(machines: readonly { name: string; storage: Storage }[]): PoolChoice {
   if (machines.every(({ storage }) => storage.fileSystem === "btrfs"))
     return { size: null, reason: "/var/lib is on btrfs already" };

@@ -156,8 +156,10 @@ Compose files, those are the application; if they build images, the cluster's
 files are added to .dockerignore. No file is replaced. The lease rides out a
 network failure of 5 s, and grows if the measured round trip exceeds 200 ms.
 
-The first three machines become members, or only the first if there are fewer
-than three. If all machines support it, cluster.toml gives each a btrfs pool for
+The first three machines become members. Of three or more, a single one that is
+too small for a pool becomes a witness, which votes but runs no units.
+
+If all other machines support it, cluster.toml gives each a btrfs pool for
 the services' data, of up to half of the free space. With --storage sync there
 is no pool, and the example and new Compose projects get synchronous volumes,
 which lose no synced write.`,

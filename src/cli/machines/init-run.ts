@@ -114,10 +114,10 @@ function identityOf(keyFile: string | undefined): string | undefined {
 const table = (machines: readonly DraftMachine[]): string[] =>
   formatTable([
     ["NAME", "ADDRESS", "ROLE", "SYSTEM"],
-    ...machines.map(({ name, address, isMember, system }) => [
+    ...machines.map(({ name, address, isMember, isWitness, system }) => [
       name,
       address,
-      isMember ? "member" : "worker",
+      isWitness ? "witness" : isMember ? "member" : "worker",
       system,
     ]),
   ]);
@@ -125,16 +125,37 @@ const table = (machines: readonly DraftMachine[]): string[] =>
 const describeProjects = (paths: readonly string[]): string[] =>
   paths.length === 0 ? [] : [`The application is the Compose project in ${paths.join(", and that in ")}`];
 
+function explainMembers(machines: readonly DraftMachine[], isSync: boolean): string[] {
+  if (machines.length === 1)
+    return [
+      "With one machine, services keep running if Flotilla fails, but they have no standby",
+      "Failover needs three members; docs/guides/install.md shows how to add them later",
+    ];
+  if (machines.length === 2)
+    return [
+      "If one of the two machines is lost, the other keeps its services, and takes over the rest after flotillactl bootstrap --rescue",
+      ...(isSync ? ["Until then, synchronous volumes accept no writes"] : []),
+      "Automatic failover needs a third member, which can be a small witness; see docs/guides/install.md",
+    ];
+  return machines
+    .filter(({ isWitness }) => isWitness)
+    .map(
+      ({ name }) =>
+        `${name} has too little disk space for a pool, so it is a witness: it votes, but runs no units`,
+    );
+}
+
 const nextCommands = (application: Application, machines: readonly DraftMachine[]): string[] => [
   `flotillactl bootstrap ${clusterFileName}`,
   ...application.directories.map((directory) => commandLine(["flotillactl", "apply", directory])),
   ...(machines.length < 3 ? [] : ["flotillactl ready"]),
 ];
 
-const viewMachine = ({ name, address, isMember, system }: DraftMachine) => ({
+const viewMachine = ({ name, address, isMember, isWitness, system }: DraftMachine) => ({
   name,
   address,
   member: isMember,
+  ...(isWitness && { witness: true }),
   system,
 });
 
@@ -212,14 +233,15 @@ export async function runInit(
 
   const { machines, roundTripMs } = found;
   const lease = leaseForRoundTrip(roundTripMs ?? 0);
-  const obstacles = syncObstacles(machines);
+  const withUnits = machines.filter(({ isWitness }) => !isWitness);
+  const obstacles = syncObstacles(withUnits);
   if (isSync) refuseObstacles(obstacles);
 
   // With an identity in the file, bootstrap tries no other key. A key of `Host *` may not be the one that was accepted.
   const isKeyUsed =
     keyFile !== undefined &&
     machines.every(({ identity }) => isFromKeyFile(identity, resolvePath(".", keyFile)));
-  const pool = isSync ? { size: null, reason: "synchronous volumes need none" } : choosePool(machines);
+  const pool = isSync ? { size: null, reason: "synchronous volumes need none" } : choosePool(withUnits);
   const text = formatClusterFile({
     name: file.name,
     identity: identityOf(isKeyUsed ? keyFile : global.sshIdentityFile),
@@ -261,9 +283,7 @@ export async function runInit(
     ...(isSync ? [] : explainPool(pool)),
     explainSync(isSync, obstacles),
     "No backup outside the cluster is configured; see docs/guides/backups.md",
-    ...(machines.length < 3
-      ? ["Failover needs three members; docs/guides/install.md shows how to add them later"]
-      : []),
+    ...explainMembers(machines, isSync),
     ...proxy.notes,
     ...explainRecords(result.dns),
     "",

@@ -12,7 +12,7 @@ import { noteClusterReturn, noteMachineReturn } from "./returns.ts";
 import type { Answer, Capacity, ClusterState, Enrolment, MachineRecord } from "./state.ts";
 
 export const machineCommands = {
-  enrol: request(setMachine),
+  enrol: request(setMachine, { format: ({ machine }) => "isWitness" in machine && 15 }),
   "set-metadata": request(setMetadata),
   "adopt-machine": request(adoptMachine),
   "remove-machine": request(removeMachine),
@@ -66,6 +66,7 @@ function setMachine(ctx: ApplyContext, { machine }: { machine: Enrolment }): Ans
     ...known,
     isRemoving: false,
     ...machine,
+    ...((machine.isWitness || known?.isWitness) && { isDrained: machine.isWitness ?? true }),
     ...metadataOf(machine.metadata, known?.dynamicMetadata ?? {}),
   });
   ctx.state.leftLeases.delete(machine.id);

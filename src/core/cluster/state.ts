@@ -58,6 +58,8 @@ export interface Enrolment {
   readonly clockRatePpm: number;
   /** The name that is shown to users. */
   readonly name?: string;
+  /** Format 15: the machine only hosts a member. It stays drained, and runs no global units either. */
+  readonly isWitness?: boolean;
 }
 
 export interface MachineRecord extends Enrolment {

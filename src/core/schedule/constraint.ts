@@ -31,8 +31,24 @@ export function byMachine({ machine: a }: Refusal, { machine: b }: Refusal): num
   return a === b ? 0 : (a ?? "") < (b ?? "") ? -1 : 1;
 }
 
+const witnessRefusal = ({ id }: Enrolment): Refusal => ({
+  machine: id,
+  constraint: "role",
+  message: "the machine is a witness",
+});
+
+/** Whether a unit with these options could ever run on the machine. */
+export const admits = (
+  machine: Enrolment,
+  { machineId, metadata }: Pick<Unit["fleet"], "machineId" | "metadata">,
+): boolean =>
+  !machine.isWitness &&
+  (machineId ?? machine.id) === machine.id &&
+  !unmatchedMetadata(metadata, machine.metadata);
+
 /** All reasons that keep `group` off `machine`; empty if it may run there. */
 export function refusals(view: View, group: readonly string[], machine: MachineRecord): Refusal[] {
+  if (machine.isWitness) return [witnessRefusal(machine)];
   const features = hooksOf("decisions");
   const found: Refusal[] = [];
   const refuse = (constraint: string, message: string) =>
@@ -179,6 +195,7 @@ export function isGlobalLoadedOn(view: View, name: string, machine: Enrolment): 
 export function refuseGlobal(view: View, name: string, machine: Enrolment): Refusal | undefined {
   const unit = view.catalog.get(name);
   if (!unit) return undefined;
+  if (machine.isWitness) return witnessRefusal(machine);
   const refusal = (constraint: string, message: string) => ({ machine: machine.id, constraint, message });
   const unmatched = unmatchedMetadata(unit.fleet.metadata, machine.metadata);
   if (unmatched) return refusal("MachineMetadata=", `${name} requires ${unmatched}`);
@@ -352,9 +369,8 @@ function isTolerated(view: View, name: string, machine: string, collision: Colli
   const isJob = (unit: string): boolean =>
     catalog.get(unit)?.runsOnce === true || [...catalog.wanters(unit)].some((one) => one.endsWith(".timer"));
   const rules = catalog.group(name).flatMap((unit) => catalog.get(unit)?.fleet ?? []);
-  const isAlternative = ({ id, metadata }: MachineRecord): boolean =>
-    id !== machine &&
-    rules.every((rule) => (rule.machineId ?? id) === id && !unmatchedMetadata(rule.metadata, metadata));
+  const isAlternative = (other: MachineRecord): boolean =>
+    other.id !== machine && rules.every((rule) => admits(other, rule));
   return [name, collision.unit].every(isJob) || ![...state.machines.values()].some(isAlternative);
 }
 

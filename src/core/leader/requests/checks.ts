@@ -5,12 +5,12 @@ import { hooksOf } from "../../feature.ts";
 import { filesToVerify } from "../../machine/systemd/verify.ts";
 import { isRunning } from "../../reconcile/plan.ts";
 import {
+  admits,
   collisionsOf,
   type Growth,
   type MachineCollision,
   refusals,
   refuseGrowth,
-  unmatchedMetadata,
 } from "../../schedule/constraint.ts";
 import type { View } from "../../schedule/view.ts";
 import { isWanted } from "../../schedule/wanted.ts";
@@ -341,10 +341,7 @@ export async function refusePackagedNames(
 ): Promise<void> {
   const added = units.filter(({ name, isTemplate }) => !isTemplate && !view.state.units.has(name));
   const findOn = async (machine: MachineRecord): Promise<string[]> => {
-    const names = added
-      .filter(({ fleet }) => (fleet.machineId ?? machine.id) === machine.id)
-      .filter(({ fleet }) => unmatchedMetadata(fleet.metadata, machine.metadata) === undefined)
-      .map(({ name }) => name);
+    const names = added.filter(({ fleet }) => admits(machine, fleet)).map(({ name }) => name);
     const link = controllers.get(machine.id)?.link;
     if (!link || names.length === 0) return [];
     return link.findPackagedUnits(names).catch((error) => {

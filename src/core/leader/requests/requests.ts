@@ -209,6 +209,12 @@ function requestsOnMachines(leader: Leader) {
 }
 
 function enrolCommand(view: View, machine: Enrolment): Command {
+  const [unit] = view.placedOn(machine.id);
+  if (machine.isWitness && unit !== undefined)
+    throw new FlotillaError("machine-not-empty", `a witness runs no units, but ${unit} is on this machine`, {
+      at: machine.address,
+      hint: `first run flotillactl machine drain ${machine.name ?? machine.address}`,
+    });
   const metadata = { ...machine.metadata, ...view.state.machines.get(machine.id)?.dynamicMetadata };
   refuseTakenClaimsOn(view, { ...machine, metadata });
   return { kind: "enrol", machine };
@@ -237,6 +243,11 @@ function removeCommand(view: View, id: string): Command {
 
 function drainCommand(view: View, id: string, isDrained: boolean, acceptsDataLoss: boolean): Command {
   const command = { kind: "set-drained", machine: id, isDrained } as const;
+  if (!isDrained && view.state.machines.get(id)?.isWitness)
+    throw new FlotillaError("machine-is-witness", "a witness runs no units", {
+      at: id,
+      hint: "replace witness = true with member = true in cluster.toml, and run flotillactl bootstrap",
+    });
   if (!isDrained) return command;
   if (acceptsDataLoss) return { ...command, acceptsDataLoss };
   const machine = view.state.machines.get(id);

@@ -1,5 +1,5 @@
 import type { Definition, MachineRecord } from "../../../core/cluster/state.ts";
-import { unmatchedMetadata } from "../../../core/schedule/constraint.ts";
+import { admits } from "../../../core/schedule/constraint.ts";
 import { firstAnswer } from "../../../core/schedule/hooks.ts";
 import { definitionOn, parseDefinition, type View } from "../../../core/schedule/view.ts";
 import { wholeText } from "../../../core/unit/attachment.ts";
@@ -124,7 +124,8 @@ export const usesOfRollout = ({ changes, contents }: Rollout): ArtifactUse[] =>
 /** Whether the unit could ever run on the machine. Load and conflicts do not count, because they change. */
 export function isEligible({ catalog, state }: View, unit: Unit, machine: MachineRecord): boolean {
   const others = catalog.group(unit.name).flatMap((name) => (name !== unit.name && catalog.get(name)) || []);
-  const admits = ({ fleet }: Unit): boolean =>
-    (fleet.machineId ?? machine.id) === machine.id && !unmatchedMetadata(fleet.metadata, machine.metadata);
-  return state.placements.get(unit.name)?.machine === machine.id || [unit, ...others].every(admits);
+  return (
+    state.placements.get(unit.name)?.machine === machine.id ||
+    [unit, ...others].every(({ fleet }) => admits(machine, fleet))
+  );
 }

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { route } from "../../../api/server/route.ts";
 import { givenName } from "../../../core/cluster/machine-names.ts";
 import { untilObserved } from "../../../core/leader/first-observation.ts";
-import { unmatchedMetadata } from "../../../core/schedule/constraint.ts";
+import { admits } from "../../../core/schedule/constraint.ts";
 
 export const platformsRoute = route("POST /v1/platforms", "operate", {
   summary:
@@ -27,9 +27,7 @@ export const platformsRoute = route("POST /v1/platforms", "operate", {
   handle: async ({ leading: { leader }, body }) => {
     await untilObserved(leader);
     const answers = [...leader.view.state.machines.values()]
-      .filter(
-        ({ id, metadata }) => (body.machineId ?? id) === id && !unmatchedMetadata(body.metadata, metadata),
-      )
+      .filter((machine) => admits(machine, { machineId: body.machineId, metadata: body.metadata }))
       .map(async (machine) => {
         const asked = leader.controllers.get(machine.id)?.link?.readPlatform();
         const platform = (await asked?.catch(() => null)) ?? null;

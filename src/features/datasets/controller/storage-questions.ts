@@ -23,7 +23,7 @@ const CONNECT_LIMIT_MS = 5_000;
 
 export const eligibleFor = ({ view }: Leader, unit: Unit): MachineRecord[] =>
   [...view.state.machines.values()].filter(
-    ({ metadata }) => unmatchedMetadata(unit.fleet.metadata, metadata) === undefined,
+    ({ metadata, isWitness }) => !isWitness && unmatchedMetadata(unit.fleet.metadata, metadata) === undefined,
   );
 
 /** A machine that was just added, or that a new leader has not reached yet, will answer soon. */

@@ -52,6 +52,7 @@ export async function waitUntilEmpty(session: Session, id: string, options: Wait
     const { machines } = await session.client.machines();
     const machine = machines.find((one) => one.id === id);
     const state = machine?.drain;
+    if (machine?.isWitness) return { result: undefined };
     if (!machine || !state)
       throw new FlotillaError("drain-ended", `machine ${id} is no longer being drained`, {
         hint: "the machine was undrained or removed while this command was waiting",

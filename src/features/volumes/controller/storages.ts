@@ -4,7 +4,7 @@ import { proposeUntilTaken, resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
 import type { ObservedUnits } from "../../../core/reconcile/observed-units.ts";
 import { closureOf } from "../../../core/schedule/catalog.ts";
-import { unmatchedMetadata } from "../../../core/schedule/constraint.ts";
+import { admits } from "../../../core/schedule/constraint.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { nextMachineOf } from "../../../core/schedule/wanted.ts";
 import { sleep } from "../../../util/clock.ts";
@@ -146,12 +146,12 @@ const among = (record: StorageRecord, machines: readonly string[]): StorageRecor
 
 /** The machines on which one of these mounts may run. Only their storage matters. */
 const machinesFor = ({ state, catalog }: View, mounts: readonly string[]): string[] =>
-  [...state.machines.values()].flatMap(({ id, metadata }) => {
+  [...state.machines.values()].flatMap((machine) => {
     const isEligible = (mount: string) => {
       const { fleet } = catalog.get(mount) ?? {};
-      return fleet && !unmatchedMetadata(fleet.metadata, metadata) && (fleet.machineId ?? id) === id;
+      return fleet && admits(machine, fleet);
     };
-    return mounts.some(isEligible) ? [id] : [];
+    return mounts.some(isEligible) ? [machine.id] : [];
   });
 
 const newMark = (random: () => number): string =>
