@@ -84,6 +84,29 @@ test("run and cp reach a pinned file, and no pin outlasts them or the container"
   assert.equal([stdout, left], ["copied\ncopied\n", ""], stderr);
 });
 
+test("a restarted container answers at once, although the announcement of its MAC address is lost", async () => {
+  const pair = `${rig.storage.directory}/pair`;
+  const server = { build: ".", command: "busybox nc -ll -p 80 -e busybox echo ahoy", stop_signal: "SIGKILL" };
+  const fixed = { ...server, networks: { default: { ipv4_address: "10.77.0.99" } } };
+  const networks = { default: { ipam: { config: [{ subnet: "10.77.0.0/24" }] } } };
+  await shell("cp -a /srv/nas/shop/image /srv/nas/pair");
+  writeFileSync(`${pair}/compose.yaml`, JSON.stringify({ services: { server, fixed }, networks }));
+  await cluster.expect("apply", pair);
+  const answers = [];
+  for (const [one, other] of [
+    ["server", "fixed"],
+    ["fixed", "server"],
+  ]) {
+    const script = `ip=$(podman inspect -f '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}' pair-${one})
+      for pid in 1 $(podman inspect -f '{{.State.Pid}}' pair-${other}); do
+        nsenter -t $pid -n sh -c 'echo 1 >/proc/sys/net/ipv4/conf/all/drop_gratuitous_arp'
+        nsenter -t $pid -n timeout 4 bash -c "cat </dev/tcp/$ip/80" || echo silence
+      done`;
+    answers.push(await shell(`${script}; systemctl restart pair-${one}; ${script}`));
+  }
+  assert.equal(answers.join("\n").split("\n"), Array(8).fill("ahoy"));
+});
+
 test("the container keeps its address through a full disk", async () => {
   const before = await address();
   const states = [];

@@ -60,6 +60,17 @@ addresses_in_dns() {
     END { if (count != 0 || lines == "") exit 1; printf "%s", lines }' "$@"
 }
 
+# forget_neighbor ADDRESS. Podman gives a container a new MAC address at each start, and its announcement can get lost. The machine
+# and the other containers would then use the former one for most of a minute. Unlike keeping the MAC address, this also covers an
+# IP address that the project has fixed, or that another container had.
+forget_neighbor() {
+  ip neighbor flush to "$1" || echo "<4>$1 may be unreachable for a minute" >&2
+  for namespace in /run/netns/netns-*; do
+    # A container may end meanwhile.
+    [ ! -e "$namespace" ] || nsenter --net="$namespace" ip neighbor flush to "$1" || continue
+  done
+}
+
 # note_addresses CONTAINER, unless it has exited already.
 note_addresses() {
   stop_with_unit "$1"
@@ -71,6 +82,7 @@ note_addresses() {
   while read -r network address; do
     notes=${RUNTIME_DIRECTORY%/*}/@$network
     if [ -z "$address" ] || [ ! -d "$notes" ]; then continue; fi
+    forget_neighbor "$address"
     # Its former holder must not ask for it again.
     grep -rlswFZ "$address" "$notes" | xargs -0r rm -f
     echo "$address 3" >"$notes/${RUNTIME_DIRECTORY##*/}"

@@ -142,7 +142,10 @@ test("a container asks for its former address, until that is taken", () => {
   const [fresh, same] = ["", ",ip=10.89.0.2"].map((option) => `0SAME_ADDRESS_0=\nSAME_ADDRESS_1=${option}\n`);
   assert.is(recall(), fresh);
   usePodman("echo back 10.89.0.2; echo");
+  for (const name of ["ip", "nsenter"])
+    writeFileSync(`${top}/bin/${name}`, `#!/bin/sh\necho "$*" >${top}/${name}\n`, { mode: 0o755 });
   assert.is(call("note_addresses", "shop-web"), "0");
+  assert.is(readFileSync(`${top}/ip`, "utf8"), "neighbor flush to 10.89.0.2\n");
   usePodman("exit 125");
   assert.is(call("note_addresses", "shop-web"), "0");
   const failWith = (error: string) =>
