@@ -27,7 +27,7 @@ export type Wanted =
       readonly isAwaited: boolean;
       /** The members can record that systemd may still have the unit after its release. */
       readonly mayRunUnfenced?: boolean;
-      /** Its files are removed later, because the daemon-reload would delay a final run, while the service is down. */
+      /** Its files are removed later, because the daemon-reload would delay a final run or a reboot, while the service is down. */
       readonly keepsFiles?: boolean;
       readonly reason: string;
     }
@@ -61,6 +61,14 @@ export type Wanted =
 export const finalRuns = (): ScriptHooks["finalRuns"] =>
   hooksOf("scripts").find((hooks) => hooks.finalRuns)?.finalRuns;
 
+function keepsFiles(view: View, unit: string, machineId: string): boolean {
+  const { machines, placements, loose } = view.state;
+  if (loose.has(machineId)) return false;
+  const { status, isRemoving } = machines.get(machineId) ?? {};
+  const awaitsReboot = status === "draining" && !isRemoving && !placements.has(unit) && isWanted(view, unit);
+  return awaitsReboot || finalRuns()?.keepsFiles(view, unit, machineId) === true;
+}
+
 /** Computes the desired state of unit `name` on a machine, from the view alone. */
 export function wantedOn(view: View, machineId: string, name: string): Wanted {
   const machine = view.state.machines.get(machineId);
@@ -73,8 +81,7 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
     generation: isHere ? placement.generation : undefined,
     isAwaited: isHere && isWanted(view, name) && missingPeer(view, name) === undefined,
     mayRunUnfenced: supports(view.state, "loose-release"),
-    keepsFiles:
-      !isHere && !view.state.loose.has(machineId) && finalRuns()?.keepsFiles(view, name, machineId) === true,
+    keepsFiles: !isHere && keepsFiles(view, name, machineId),
     reason,
   });
 

@@ -35,7 +35,7 @@ function rebootCommand(
     const obstacle = state.answers.has(key) ? undefined : reboots.obstacle(machine);
     if (obstacle === undefined) return { machine: id, bootId: machine.bootId ?? "" };
     throw new FlotillaError("not-well", `cannot reboot a machine now: ${obstacle}`, {
-      hint: "see flotillactl cluster status; rebooting a member requires at least three members, to keep quorum",
+      hint: "see flotillactl cluster status; with fewer than three members, reboot a member with systemctl reboot, which stops its units and starts them again",
     });
   });
   if (acceptsDataLoss) return { kind: "reboot", machines, mayInterrupt, acceptsDataLoss };

@@ -5,7 +5,7 @@ import { isAwaited } from "../../cluster/restore.ts";
 import type { ClusterState, MachineRecord, Placement } from "../../cluster/state.ts";
 import { hooksOf } from "../../feature.ts";
 import { supports } from "../../format.ts";
-import { machineFiles, needrestartFile } from "../../lease/machine-files.ts";
+import { classFiles, machineFiles, needrestartFile } from "../../lease/machine-files.ts";
 import { type DelayClass, delayClassIn, isLeaseTarget, namesOf } from "../../lease/paths.ts";
 import type { Inventory, MachineLink, Registration, UnitState } from "../../machine/link.ts";
 import { shutdownFiles } from "../../machine/systemd/shutdown.ts";
@@ -440,9 +440,22 @@ async function admit({ context, machineId, link, observedUnits }: PrepareOptions
   }
 }
 
+/** The delay classes of the units that ran here last. After a reboot, each would need a daemon-reload of its own. */
+function recentDelays({ stays }: ClusterState, machineId: string): number[] {
+  const latest = [...stays.values()].flatMap((history) => history.slice(-1));
+  return [
+    ...new Set(latest.filter(({ machine }) => machine === machineId).flatMap(({ delayS }) => delayS ?? [])),
+  ];
+}
+
 /** Installs and starts the guards, in the version of this leader. Running guards notice a new script themselves. */
 async function installGuards({ context, machineId, link }: PrepareOptions): Promise<void> {
-  const files = [...machineFiles(context.view.state.lease), ...shutdownFiles()];
+  const { state } = context.view;
+  const files = [
+    ...machineFiles(state.lease),
+    ...shutdownFiles(),
+    ...recentDelays(state, machineId).flatMap(classFiles),
+  ];
   const present = await link.readFiles([...files, needrestartFile].map(({ path }) => path));
   // This file is not needed for the guards, and /etc may be read-only.
   if (present.get(needrestartFile.path) !== needrestartFile.text)

@@ -44,9 +44,11 @@ export function finalBackupBy(view: View, backupUnit: string, machine: string): 
   const placement = state.placements.get(backupUnit);
   if (!supports(state, "newest-data") || of === undefined || !isForStopped) return undefined;
   if (placement?.machine !== machine || !placement.exclusive) return undefined;
-  if (!state.moves.has(backupUnit) && state.machines.get(machine)?.status !== "draining") return undefined;
+  const isShutdown = state.machines.get(machine)?.status === "draining";
+  if (!state.moves.has(backupUnit) && !isShutdown) return undefined;
   if (catalog.requirements(backupUnit).has(of)) return undefined;
-  if (isForMachine && !state.newestData.get(of)?.copy) return undefined;
+  // Without a standby there is no destination. A move is cancelled by the failure, but a shutdown would only be delayed.
+  if (isShutdown && isForMachine && !state.newestData.get(of)?.copy) return undefined;
   if (isUnknown(view, of, machine)) return { of, isDue: false };
   if (!needsBackup(view, of, machine)) return undefined;
   if (state.backups.get(of)?.last === placement.generation) return undefined;

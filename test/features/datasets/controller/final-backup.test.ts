@@ -13,8 +13,8 @@ const units = {
 };
 
 /** A redis on its machine's own disk; each run of what saves it takes 300 ms and ends as `runs` says. */
-async function scene(text = saver(), isMarked = true) {
-  const cluster = await leading("m1", "m2");
+async function scene(text = saver(), isMarked = true, machines = ["m1", "m2"]) {
+  const cluster = await leading(...machines);
   const runs = { isGood: true, ends: true };
   /** What was done on both machines, in its order. */
   const story: string[] = [];
@@ -137,6 +137,19 @@ test("a machine that shuts down is left after the last backup", async () => {
   await leader.propose({ kind: "drain", machine: from, bootId });
   await pass(5_000);
   assert.equal(story, [`${from} stops`, `${from} is told`, `${from} saves`, `${to} starts`]);
+});
+
+test("a single machine shuts down without a final snapshot or a daemon-reload", async () => {
+  const { story, machines, leader, replica, pass } = await scene(
+    saver("BACKUP_COPY= BACKUP_STOPPED=no"),
+    true,
+    ["m1"],
+  );
+  leader.controllers.get("m1").allowShutdown = () => story.push("proceeds");
+  machines.m1.link.reload = async () => void story.push("reloads");
+  await leader.propose({ kind: "drain", machine: "m1", bootId: replica.state.machines.get("m1").bootId });
+  await pass(3_000);
+  assert.equal([...new Set(story)], ["m1 stops", "proceeds"]);
 });
 
 async function failingShutdown() {
