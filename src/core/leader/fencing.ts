@@ -1,12 +1,14 @@
 import { sleep } from "../../util/clock.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { isObeying } from "../cluster/machines.ts";
+import { RETURN_WAIT_MS } from "../cluster/returns.ts";
 import type { Answer, MachineRecord } from "../cluster/state.ts";
 import { waitFor } from "../lease/bound.ts";
 import { describeDevice, type FenceAction, type FenceDevice, powerOf } from "../lease/fence-device.ts";
 import { blackoutWithinMs, TOLERATED_BLACKOUT_MS } from "../lease/tolerance.ts";
 import { hostOf } from "../raft/address.ts";
 import { isExclusive } from "../schedule/exclusive.ts";
+import { anyFeature } from "../schedule/hooks.ts";
 import type { View } from "../schedule/view.ts";
 import type { LeaderContext } from "./context.ts";
 import {
@@ -78,7 +80,8 @@ export function createFencing({ context, operate, isReady }: FencingOptions): Fe
   /** The machine, if it is away and another machine is ready to take over its units. */
   const candidate = (id: string): MachineRecord | undefined => {
     const machines = [...view.state.machines.values()];
-    const canTakeOver = (other: MachineRecord) => other.id !== id && isObeying(other) && isReady(other.id);
+    const canTakeOver = (other: MachineRecord) =>
+      other.id !== id && isObeying(other) && isReady(other.id) && !mayBeBooting(context, id, other.id);
     return isReady(id) || !machines.some(canTakeOver) ? undefined : machines.find((one) => one.id === id);
   };
   const fence = async (id: string, signal: AbortSignal): Promise<void> => {
@@ -168,6 +171,16 @@ export function createFencing({ context, operate, isReady }: FencingOptions): Fe
     },
     end: () => over.abort(),
   };
+}
+
+/** Whether a machine with a service's newest data may only be slower than `other` to return from a common outage. */
+function mayBeBooting({ view, controllers, clock }: LeaderContext, id: string, other: string): boolean {
+  const hasData = (unit: string): boolean => anyFeature((hooks) => hooks.dataMachine?.(view, unit) === id);
+  return (
+    view.state.machines.get(id)?.returnedEarlier?.includes(other) === true &&
+    clock.now() < (controllers.get(other)?.obeysSinceMs ?? Infinity) + RETURN_WAIT_MS &&
+    [...view.placedOn(id)].some(hasData)
+  );
 }
 
 /** A blackout begins at most this long after the last answer, because the next renewal would have been answered too. */

@@ -58,6 +58,7 @@ function lateMachineOf(view: View, unit: string): MachineRecord | undefined {
   const dataset = newestData.get(unit);
   const home = machines.get(dataset?.machine ?? "");
   if (!home?.returnedEarlier || home.status === "up" || home.status === "enrolled") return undefined;
+  if (view.catalog.get(unit)?.flotilla.maxDataLossMs === Number.POSITIVE_INFINITY) return undefined;
   const isGivenUp = dataset?.departure?.isWaitOver || home.isRemoving || home.suspected?.isDead;
   return isGivenUp || placements.has(unit) || !isRestored(view, unit) ? undefined : home;
 }

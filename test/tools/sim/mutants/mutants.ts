@@ -4,6 +4,7 @@ import { memberMutants } from "./members.ts";
 import type { Mutant } from "./mutant.ts";
 import { repairMutants } from "./repairs.ts";
 import { replicaSetMutants } from "./replica-sets.ts";
+import { returnMutants } from "./returns.ts";
 import { rolloutMutants } from "./rollouts.ts";
 import { stateMutants } from "./state.ts";
 import { storageMutants } from "./storage.ts";
@@ -15,6 +16,7 @@ export const mutants: Readonly<Record<string, Mutant>> = {
   ...delayMutants,
   ...stateMutants,
   ...storageMutants,
+  ...returnMutants,
   ...replicaSetMutants,
   ...memberMutants,
   ...rolloutMutants,
