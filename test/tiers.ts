@@ -62,7 +62,7 @@ export const ciRigFiles = inFolder(
   backups/declared-backup storage/pool-scripts docs/readme
   cluster/upgrade-released docs/tutorial units/health cluster/monitoring machine/machine
   cluster/restore cluster/reboots failover/address cluster/security units/dns
-  failover/lease failover/leader-change power/sync`,
+  storage/comparison-scripts machine/durable-copies failover/lease failover/leader-change power/sync`,
 );
 
 /** `just ci` also runs these, in this order, on one cluster. */

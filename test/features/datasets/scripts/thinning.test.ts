@@ -85,4 +85,11 @@ test("the loss of a daily snapshot shortens the history, and is not worth a few 
   assert.equal(choose(history, 100, 1, 10), []);
 });
 
+test("the snapshot of the oldest release gives way first", () => {
+  for (const bytes of [5, "unknown"]) {
+    const history = [0, 1, 2, 3].map((day) => snapshot(day * DAY_S, bytes, "pinned"));
+    assert.equal(choose(history, 5), [{ ...history[0], effect: "shortened" }]);
+  }
+});
+
 test.run();
