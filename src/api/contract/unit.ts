@@ -274,7 +274,16 @@ export const unitView = z.strictObject({
         machine: machineRef,
         path: z.string(),
         changes: z
-          .strictObject({ files: z.number(), lastWriteAt: instant })
+          .strictObject({
+            files: z.number(),
+            lastWriteAt: instant,
+            isPartial: z
+              .literal(true)
+              .optional()
+              .describe(
+                "the machine may have crashed, so unsynced writes may be missing from the directory too",
+              ),
+          })
           .optional()
           .describe("how the directory differs from the restored snapshot; absent until they are compared"),
         comparisonProblem: z.string().optional().describe("why they could not be compared"),

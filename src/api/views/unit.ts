@@ -255,7 +255,7 @@ function viewLostWrites({ newestData, machines }: ClusterState, unit: string): U
       missingMs,
       machine: refer(host),
       path,
-      changes: changes && { files: changes.files, lastWriteAt: new Date(changes.lastWriteAt).toISOString() },
+      changes: changes && { ...changes, lastWriteAt: new Date(changes.lastWriteAt).toISOString() },
       comparisonProblem: problem,
     };
   });

@@ -29,7 +29,9 @@ export function alertOfEvent(history: History, event: ClusterEvent, id: EventId)
     message: nameMachines(message, history.machines).replace(/ \([0-9a-f]{32}\)/g, ""),
   });
   if ("lostAt" in event && event.files === 0)
-    return { ...occurred("data-loss", "info", worded(event).message), status: "resolved" };
+    return event.isPartial
+      ? occurred("data-loss", "warning", worded(event).message)
+      : { ...occurred("data-loss", "info", worded(event).message), status: "resolved" };
   // The very first placement has no earlier writes to lose.
   const missingMs = current ? current.missingMs : (previous?.missingMs ?? 0);
   const lacksWrites = event.kind === "data-restored" && missingMs !== 0;

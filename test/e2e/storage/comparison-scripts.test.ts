@@ -80,6 +80,11 @@ for (const [name, method] of Object.entries(methods))
       assert.is(files, count, change);
       assert.ok(lastWrite >= Number.parseInt(began, 10) - 1, change);
     }
+    const ownBoot = shell("cat /proc/sys/kernel/random/boot_id");
+    const extents = [ownBoot, "1".repeat(32), undefined].map(
+      (bootId) => perform({ ...comparison, bootId }).split(" ")[3],
+    );
+    assert.equal(extents, ["complete", "partial", "partial"]);
     assert.throws(
       () => perform({ ...comparison, stay: 6 }),
       ({ stderr }) => /was renamed/.test(stderr),

@@ -42,7 +42,7 @@ function isOpen({ kind, subject, status, incident }: Notification, later: readon
 
 /** The late confirmation of one loss must not pass for the report of the next. */
 const isConfirmation = ({ message, incident }: Notification) =>
-  incident?.isOver && /^\S+ lost changes to /.test(message);
+  incident?.isOver && /^\S+ (lost changes to|may have lost unsynced) /.test(message);
 
 export type Alerts = Awaited<ReturnType<typeof receiveAlerts>>;
 

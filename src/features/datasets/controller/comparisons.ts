@@ -121,8 +121,12 @@ async function compare(
   const manifest = await (isBtrfs ? readBtrfs() : readRestic());
   const path = await linkTo(context, machine).locateData(directory, stay);
   if (path === null) return { problem: "the directory was deleted" };
-  const output = await runOn(machine, { do: "compare", path, stay, manifest });
-  const [, files, seconds] = /^compared (\d+) (\d+)$/m.exec(output) ?? [];
+  const output = await runOn(machine, { do: "compare", path, stay, manifest, bootId: lost.evidence?.bootId });
+  const [, files, seconds, extent] = /^compared (\d+) (\d+) (\w+)$/m.exec(output) ?? [];
   if (files === undefined) return { problem: "the machine gave no result" };
-  return { files: Number(files), lastWriteAt: 1_000 * Number(seconds) };
+  const changes = { files: Number(files), lastWriteAt: 1_000 * Number(seconds) };
+  if (extent === "complete") return changes;
+  return supports(view.state, "partial-comparisons")
+    ? { ...changes, isPartial: true }
+    : { problem: "the upgrade of the members is not finished" };
 }

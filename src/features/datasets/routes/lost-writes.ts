@@ -1,19 +1,28 @@
 import { callMachine, type Problem, problem } from "../../../api/contract/problem.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { quote } from "../../../core/machine/ssh/shell.ts";
-import { describeChanges, describeTime } from "../state/events.ts";
+import { describeChanges, describeTime, describeUnsynced } from "../state/events.ts";
 
 export type LostWritesView = NonNullable<UnitView["lostWrites"]>[number];
 
 /** The period is an upper bound: a machine that is only cut off serves until its lease ends. */
 export function describeLostWrites({ missingMs, changes }: LostWritesView): string {
-  if (changes) return describeChanges(changes.files);
+  if (changes?.files) return describeChanges(changes.files, changes.isPartial);
   return `may have lost ${missingMs === null ? "an unknown amount" : `up to ${Math.ceil(missingMs / 1000)} s`} of writes`;
 }
 
-export function describeComparison({ machine, changes, comparisonProblem }: LostWritesView): string {
-  if (changes) return `the last write was on ${describeTime(changes.lastWriteAt)}`;
+export function describeComparison({
+  machine,
+  changes,
+  comparisonProblem,
+  missingMs,
+}: LostWritesView): string {
   const data = `the data on ${callMachine(machine)}`;
+  if (changes?.files === 0)
+    return `${data} are equal to the restored snapshot, but ${describeUnsynced(missingMs)}`;
+  if (changes?.isPartial)
+    return `${data} end on ${describeTime(changes.lastWriteAt)}, but ${describeUnsynced(missingMs)}`;
+  if (changes) return `the last write was on ${describeTime(changes.lastWriteAt)}`;
   return comparisonProblem === undefined
     ? `${data} have not been compared yet`
     : `${data} could not be compared (${comparisonProblem})`;

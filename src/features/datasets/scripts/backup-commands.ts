@@ -30,7 +30,13 @@ export type BackupOperation =
   /** The steps of compare.sh. Only `restic-manifest` needs the backup unit on its machine. */
   | { readonly do: "restic-manifest"; readonly snapshot: string; readonly from: FormerStandby | undefined }
   | { readonly do: "btrfs-manifest"; readonly snapshot: string; readonly directory: string }
-  | { readonly do: "compare"; readonly path: string; readonly stay: number; readonly manifest: string }
+  | {
+      readonly do: "compare";
+      readonly path: string;
+      readonly stay: number;
+      readonly manifest: string;
+      readonly bootId?: string | undefined;
+    }
   | { readonly do: "try-password"; readonly password: string }
   /** Restores a snapshot beside the directory of a replica set. */
   | { readonly do: "stage"; readonly snapshot: string; readonly time?: string | undefined }
@@ -132,7 +138,7 @@ export function backupCommand(unit: string, operation: BackupOperation, limitS: 
     case "btrfs-manifest":
       return comparing("btrfs_manifest", operation.directory, operation.snapshot);
     case "compare":
-      return comparing("compare", operation.path, String(operation.stay));
+      return comparing("compare", operation.path, String(operation.stay), operation.bootId ?? "");
     case "stage":
       return inUnit("", "", "stage", operation.snapshot, operation.time ?? "");
     case "try-password":

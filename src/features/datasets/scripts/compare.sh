@@ -73,7 +73,19 @@ expect_placement() {
   if [ "${placement:?}" != "$2" ] || [ ! . -ef "$1" ]; then fail backup-interrupted "$1 was renamed"; fi
 }
 
-# compare PATH PLACEMENT reads a manifest from descriptor 5. It prints how many paths differ, and the time of the last change.
+# has_all_writes BOOT_ID succeeds if that boot still lasts, or has ended in an orderly shutdown. The journal is stopped only after
+# the file systems were synced. Without a persistent journal, nothing is known about an earlier boot.
+has_all_writes() {
+  boot=$(echo "$1" | tr -d -)
+  [ -n "$boot" ] || return
+  [ "$boot" != "$(tr -d - </proc/sys/kernel/random/boot_id)" ] || return 0
+  journal_stopped=MESSAGE_ID=d93fb3c9c24d451a97cea615ce59c00b
+  journalctl -q -n 1 -o export "_BOOT_ID=$boot" _PID=1 UNIT=shutdown.target | grep -qx JOB_RESULT=done &&
+    journalctl -q -n 1 -o export "_BOOT_ID=$boot" _TRANSPORT=driver | grep -qx "$journal_stopped"
+}
+
+# compare PATH PLACEMENT BOOT_ID reads a manifest from descriptor 5. It prints how many paths differ, the time of the last change,
+# and whether the directory has all writes of that boot.
 compare() {
   begin_comparison
   base64 -d <&5 >"$work/records.gz"
@@ -92,5 +104,6 @@ compare() {
   sed -zi 's|^[^ ]*  ||; s|//.*||' differences
   sort -zu -S 32M -o differences differences
   tr -dc '\0' <differences >count
-  echo "compared $(wc -c <count) $(sort -n -S 32M times | tail -n 1)"
+  if has_all_writes "$3"; then extent=complete; else extent=partial; fi
+  echo "compared $(wc -c <count) $(sort -n -S 32M times | tail -n 1) $extent"
 }

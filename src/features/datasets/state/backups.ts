@@ -1,5 +1,6 @@
 import { type ApplyContext, decision, done, refused, request } from "../../../core/cluster/command.ts";
 import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
+import { supports } from "../../../core/format.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { archivedBy, isDerived } from "../options/data.ts";
 import { noteRecoveryPoint } from "./dataset.ts";
@@ -21,7 +22,9 @@ export interface Backup {
   readonly by: string;
   /** When the last successful run began, in ms since the epoch; null if there is none. All earlier writes are saved. */
   readonly at: number | null;
-  /** The machine of that run. */
+  /** Format 15: when the successful run before it began. */
+  readonly previousAt?: number;
+  /** The machine of the last run. */
   readonly machine: string | null;
   /** An event has reported that the backup is overdue. */
   readonly isLate: boolean;
@@ -104,7 +107,16 @@ function noteSaved(ctx: ApplyContext, command: BackupSucceeded): Answer {
   const at = Math.max(startedAt, before?.at ?? startedAt);
   const { failingSince, ...kept }: Partial<Backup> = before ?? {};
   noteRecoveryPoint(ctx, command);
-  ctx.state.backups.set(unit, { ...kept, by, at, machine, isLate: false, ...(last ? { last } : {}) });
+  const previous = before?.at && supports(ctx.state, "partial-comparisons") ? { previousAt: before.at } : {};
+  ctx.state.backups.set(unit, {
+    ...kept,
+    ...previous,
+    by,
+    at,
+    machine,
+    isLate: false,
+    ...(last ? { last } : {}),
+  });
   if (last !== undefined) ctx.changes.units.add(by);
   touch(ctx, unit);
   if (before?.isLate || failingSince !== undefined)

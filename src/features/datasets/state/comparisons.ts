@@ -1,10 +1,12 @@
 import { type ApplyContext, decision, done } from "../../../core/cluster/command.ts";
 import type { Answer } from "../../../core/cluster/state.ts";
-import { type Changes, updateLostWrites } from "./dataset.ts";
+import { type Changes, type LostWrites, updateLostWrites } from "./dataset.ts";
 
 export const comparisonCommands = {
   "lost-writes-snapshot": decision(noteSnapshot, { format: 14 }),
-  "lost-writes-compared": decision(noteCompared, { format: 14 }),
+  "lost-writes-compared": decision(noteCompared, {
+    format: ({ outcome }) => ("isPartial" in outcome ? 15 : 14),
+  }),
 };
 
 interface OfLoss {
@@ -19,6 +21,10 @@ function noteSnapshot(
   return updateLostWrites(ctx, unit, stay, (lost) => ({ ...lost, snapshot }));
 }
 
+/** Whether the last backup found the data unchanged. The time of a write is rounded down to a second. */
+const wasIdle = ({ evidence }: LostWrites, { lastWriteAt }: Changes): boolean =>
+  lastWriteAt + 1_000 <= (evidence?.previousBackupAt ?? 0);
+
 function noteCompared(
   ctx: ApplyContext,
   { unit, stay, outcome }: OfLoss & { outcome: Changes | { readonly problem: string } },
@@ -27,11 +33,13 @@ function noteCompared(
   const lost = newestData.get(unit)?.lostWrites?.find((one) => one.stay === stay);
   if (!lost || lost.changes) return done();
   if ("problem" in outcome) return updateLostWrites(ctx, unit, stay, () => ({ ...lost, ...outcome }));
-  ctx.tell({ kind: "writes-compared", unit, machine: lost.machine, lostAt: lost.at, ...outcome });
-  if (outcome.files > 0)
+  const period = outcome.isPartial && { missingMs: lost.missingMs };
+  ctx.tell({ kind: "writes-compared", unit, machine: lost.machine, lostAt: lost.at, ...outcome, ...period });
+  if (outcome.files > 0 || (outcome.isPartial && !wasIdle(lost, outcome)))
     return updateLostWrites(ctx, unit, stay, ({ problem: _, ...rest }) => ({ ...rest, changes: outcome }));
   const history = stays.get(unit) ?? [];
   const restored = history.findLast(({ since }) => since <= lost.at);
-  if (restored) stays.set(unit, history.with(history.indexOf(restored), { ...restored, missingMs: 0 }));
+  if (restored && !outcome.isPartial)
+    stays.set(unit, history.with(history.indexOf(restored), { ...restored, missingMs: 0 }));
   return updateLostWrites(ctx, unit, stay, () => undefined);
 }

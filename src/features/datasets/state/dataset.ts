@@ -162,7 +162,12 @@ function withLostWrites(
   const { directory } = paths;
   const lost = { machine, stay, at, directory, path: directory, missingMs: Number.isFinite(ms) ? ms : null };
   const source = copy && supports(state, "compared-writes") ? { standby: copy.machine } : {};
-  return { lostWrites: [...(lostWrites ?? []), { ...lost, ...source }].slice(-SUPERSEDED_MAX) };
+  const evidence = before.departure?.evidence;
+  return {
+    lostWrites: [...(lostWrites ?? []), { ...lost, ...source, ...(evidence && { evidence }) }].slice(
+      -SUPERSEDED_MAX,
+    ),
+  };
 }
 
 /** Records in the placement history which writes a restored snapshot lacks, and returns their duration; null if it is unknown. */
@@ -268,6 +273,15 @@ interface Departure {
   readonly isReported?: true;
   /** Format 15: the machine has had its time to return from a common outage, or a device has powered it off. */
   readonly isWaitOver?: true;
+  readonly evidence?: Evidence;
+}
+
+/** Format 15: what shows whether a comparison can have missed writes. */
+interface Evidence {
+  /** The boot in which the service ran. */
+  readonly bootId: string;
+  /** When the last backup but one began. If no file is newer, the last one found the data unchanged. */
+  readonly previousBackupAt: number | null;
 }
 
 export interface Superseded {
@@ -292,6 +306,7 @@ export interface LostWrites {
   /** Format 14: how the directory differs from that snapshot, or why the two could not be compared. */
   readonly changes?: Changes;
   readonly problem?: string;
+  readonly evidence?: Evidence;
 }
 
 export interface Changes {
@@ -299,6 +314,8 @@ export interface Changes {
   readonly files: number;
   /** By the clock of the directory's machine. */
   readonly lastWriteAt: number;
+  /** Format 15: the machine may have crashed, so its directory may lack unsynced writes too. */
+  readonly isPartial?: true;
 }
 
 /** The last usable replica. The fault may be on the sending side, and then no new standby ever gets a replica. */
@@ -386,6 +403,7 @@ export function noteDeparture(ctx: ApplyContext, placement: Placement, proof: Pr
   const silentAt = !isStopped && suspected?.bootId === bootId ? suspected.at : ctx.at;
   const latestAt = Math.max(silentAt, Math.min(servedUntil(ctx.state, placement, silentAt), ctx.at));
   const at = Math.min(latestAt, fencedAt(ctx.state, placement));
+  const evidence = { bootId, previousBackupAt: backups.get(unit)?.previousAt ?? null };
   const isWaitOver = proof.kind === "fence-device" && supports(ctx.state, "return-order");
   update(ctx, unit, ({ fallback }) => {
     const savedAt = fallback ? fallback.savedAt : (backups.get(unit)?.at ?? null);
@@ -394,6 +412,7 @@ export function noteDeparture(ctx: ApplyContext, placement: Placement, proof: Pr
       savedAt,
       isFailover: !isStopped || status !== "up",
       ...(isWaitOver && { isWaitOver }),
+      ...(supports(ctx.state, "partial-comparisons") && { evidence }),
     };
     return { departure, ...(fallback ? { copy: fallback.copy } : {}) };
   });

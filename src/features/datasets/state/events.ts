@@ -25,8 +25,8 @@ interface DatasetEvents {
     latest: DataLocation | null;
     isEstimate?: true;
   };
-  /** `lostAt` is the time of the event `data-restored`. */
-  "writes-compared": UnitOnMachine & Changes & { lostAt: number };
+  /** `lostAt` is the time of the event `data-restored`. A partial comparison repeats its `missingMs`. */
+  "writes-compared": UnitOnMachine & Changes & { lostAt: number; missingMs?: number | null };
   "data-stale": UnitOnMachine & { latest: DataLocation };
   "data-left": UnitOnMachine & { latest: DataLocation; directories: readonly string[] | null };
   "data-waiting": UnitOnMachine & WithReason;
@@ -52,10 +52,7 @@ export const datasetWording: Wording<keyof DatasetEvents> = {
   "backup-proven": ({ unit }) => `verification of the backup of ${unit} succeeded again`,
   "data-restored": (event) =>
     `${started(event)} from its latest snapshot${event.missingMs === 0 ? ", with no data loss" : describeLoss(event)}`,
-  "writes-compared": ({ unit, machine, lostAt, files, lastWriteAt }) =>
-    files === 0
-      ? `${unit} lost no synced writes in the failover on ${describeTime(lostAt)}: its data on machine ${machine} are equal to the restored snapshot`
-      : `${unit} ${describeChanges(files)} in the failover on ${describeTime(lostAt)}; the last write on machine ${machine} was on ${describeTime(lastWriteAt)}`,
+  "writes-compared": describeCompared,
   "data-stale": (event) => `${started(event)} with old data: its latest data is on ${nameHost(event)}`,
   "data-left": (event) =>
     event.directories === null
@@ -84,8 +81,27 @@ export const datasetWording: Wording<keyof DatasetEvents> = {
     `the pool of machine ${machine} was short of space, and has deleted older snapshots of ${unit}; see flotillactl backup list ${unit}`,
 };
 
-export const describeChanges = (files: number): string =>
-  `lost changes to ${files} ${files === 1 ? "file" : "files"}`;
+function describeCompared(event: EventFields["writes-compared"]): string {
+  const { unit, machine, lostAt, files, lastWriteAt, isPartial, missingMs } = event;
+  const failover = `in the failover on ${describeTime(lostAt)}`;
+  const equal = `its data on machine ${machine} are equal to the restored snapshot`;
+  const unsynced = describeUnsynced(missingMs ?? null);
+  if (files === 0)
+    return isPartial
+      ? `${unit} may have lost unsynced writes ${failover}: ${equal}, but ${unsynced}`
+      : `${unit} lost no synced writes ${failover}: ${equal}`;
+  const loss = `${unit} ${describeChanges(files, isPartial)} ${failover}`;
+  const write = `write on machine ${machine} was on ${describeTime(lastWriteAt)}`;
+  return isPartial ? `${loss}; the last surviving ${write}, but ${unsynced}` : `${loss}; the last ${write}`;
+}
+
+export function describeUnsynced(missingMs: number | null): string {
+  const period = missingMs === null ? "" : ` of up to ${Math.ceil(missingMs / 1000)} s`;
+  return `that machine has no record of a clean shutdown, so unsynced writes${period} may be missing there too`;
+}
+
+export const describeChanges = (files: number, isPartial = false): string =>
+  `lost changes to ${isPartial ? "at least " : ""}${files} ${files === 1 ? "file" : "files"}`;
 
 export const describeTime = (time: number | string): string =>
   `${new Date(time).toISOString().slice(0, 19).replace("T", " at ")} UTC`;

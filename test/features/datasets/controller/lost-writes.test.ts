@@ -5,6 +5,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { statusOf } from "../../../../src/cli/commands/cluster.ts";
+import { alertOfEvent } from "../../../../src/daemon/monitor/notifications.ts";
 import { dataSteps } from "../../../../src/features/datasets/scripts/data-marks.ts";
 import { directoriesScript } from "../../../../src/features/datasets/scripts/storage.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
@@ -37,15 +38,20 @@ test("lost writes are shown for as long as their directory exists, and the clust
   assert.equal((await statusAfter(db, 60_000)).problems, []);
 });
 
-/** Fails the database over from m1. `answer` gives the output of the comparison. */
+/** Fails the database over from m1. `answer` gives the output of the comparison, from the times of the last two backups. */
 async function failedOver(answer, setup = standby) {
   const db = await database(setup);
   const operations = [];
   for (const { link } of Object.values(db.machines)) link.findRestoredSnapshot = async () => "0123abcd";
   db.answerBackups(async ({ id }, _, operation) => {
     operations.push(`${id} ${operation.do} ${operation.snapshot ?? operation.manifest}`);
-    return operation.do === "compare" ? answer() : "manifest";
+    return operation.do === "compare" ? answer(lastRuns) : "manifest";
   });
+  const lastRuns = [];
+  while (lastRuns.length < 2) {
+    await statusAfter(db, 10_000);
+    lastRuns.push(Math.floor(db.state.backups.get(unit).at / 1000));
+  }
   const reconnect = db.cutOff("m1");
   const notice = async () => (await statusAfter(db, 40_000)).problems.join();
   assert.match(await notice(), /may have lost .* not been compared yet/);
@@ -55,7 +61,7 @@ async function failedOver(answer, setup = standby) {
 }
 
 test("the notice is withdrawn if the machine returns with the data of the snapshot", async () => {
-  const { db, operations, notice } = await failedOver(() => "compared 0 60\n");
+  const { db, operations, notice } = await failedOver(() => "compared 0 60 complete\n");
   assert.is(await notice(), "");
   assert.equal(operations, [`${db.home(unit)} restic-manifest 0123abcd`, "m1 compare manifest"]);
   assert.match(db.told("writes-compared").join("\n"), /^db.service lost no synced writes .*$/);
@@ -63,17 +69,37 @@ test("the notice is withdrawn if the machine returns with the data of the snapsh
   assert.equal(db.deletedOn("m1"), []);
 });
 
+for (const [what, answer, expected] of [
+  ["a count is a minimum", ([, last]) => `1 ${last}`, /lost changes to at least 1 file .* unsynced writes/],
+  [
+    "a busy service keeps its notice",
+    ([previous]) => `0 ${previous}`,
+    /may have lost up to .* are equal .* unsynced writes/,
+  ],
+  ["an idle service has no notice", ([previous]) => `0 ${previous - 1}`, /^$/],
+])
+  test(`after a crash, ${what}, and the history and the webhook keep the period`, async () => {
+    const { db, notice } = await failedOver((runs) => `compared ${answer(runs)} partial\n`);
+    assert.match(await notice(), expected);
+    const { missingMs } = db.state.stays.get(unit).at(-1);
+    assert.ok(missingMs > 0);
+    const event = db.state.events.find(({ kind }) => kind === "writes-compared");
+    const { status, message } = alertOfEvent(db.state, event, { index: 1, place: 0 });
+    assert.is(status, "occurred");
+    assert.match(message, `unsynced writes of up to ${Math.ceil(missingMs / 1000)} s`);
+  });
+
 test("a comparison that fails keeps the notice, and is repeated until it counts the files", async () => {
   let answer = () => Promise.reject(new FlotillaError("backup-no-snapshot", "snapshot not found"));
   const { db, notice } = await failedOver(() => answer());
   assert.match(await notice(), /may have lost .* could not be compared \(snapshot not found\)/);
   answer = () => "";
   assert.match(await notice(), /may have lost .* gave no result/);
-  answer = () => "compared 3 61\n";
+  answer = () => "compared 1 61 complete\n";
   await db.pass(120_000);
   assert.match(
     await notice(),
-    /^db.service lost changes to 3 files .* last write was on 1970-01-01 at 00:01:01 UTC; to read/,
+    /^db.service lost changes to 1 file .* last write was on 1970-01-01 at 00:01:01 UTC; to read/,
   );
   assert.is(db.told("writes-compared").length, 1);
 });
@@ -88,7 +114,7 @@ test("a comparison that fails after much work is not repeated soon", async () =>
 
 test("a dump is not compared with the files of its database", async () => {
   const environment = `${standby.environment}\nEnvironment=BACKUP_KIND=postgresql`;
-  const { notice } = await failedOver(() => "compared 0 60\n", { environment });
+  const { notice } = await failedOver(() => "compared 0 60 complete\n", { environment });
   assert.match(await notice(), /may have lost .* not a plain copy/);
 });
 

@@ -25,7 +25,7 @@ test("the newest good run counts, and does not fill the history", () => {
   apply(saved(1_000));
   apply(saved(6_000));
   apply(saved(2_000));
-  assert.equal(state.backups.get(unit), { by, at: 6_000, machine: "m1", isLate: false });
+  assert.equal(state.backups.get(unit), { by, at: 6_000, previousAt: 1_000, machine: "m1", isLate: false });
   assert.equal(events(), []);
 });
 

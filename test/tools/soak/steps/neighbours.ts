@@ -41,6 +41,8 @@ async function drawPair({ site, choice }: Turn) {
 async function failOverIdle(site: Site, { name, home }: Neighbour) {
   const absent = home!;
   await Promise.all([awaitBackup(site), eventually(site, "backup", "run", name)]);
+  // A notice is withdrawn only if a run has found the data unchanged. Files are dated to a second, which may cover the first run.
+  for (let run = 0; run < 2; run++) await eventually(site, "backup", "run", name);
   // All of their writes have been copied, or stay where they are.
   for (const neighbour of site.neighbours) neighbour.mayLose = false;
   await cut(site, absent);
