@@ -63,11 +63,11 @@ test("bootstrap repairs damaged installations, and the outage is reported", asyn
     on: "m2",
   });
   await run("rm /usr/local/bin/flotillactl; : >/etc/systemd/system/flotillad.service", { on: "m3" });
-  await reader.follow([repair]);
+  await reader.follow([{ ...repair, expect: "(repair the installation[^]*){3}" }]);
   await run("flotillactl list-machines", { on: "every machine" });
   await run("flotillactl history store", { until: "store.service was down for" });
   await run("cat alerts", { until: "store.service was down for" });
-  await run("! flotillactl bootstrap cluster.toml --dry-run | grep -E 'install|repair|restart'");
+  await run("flotillactl bootstrap cluster.toml --dry-run", { expect: "^unchanged" });
 });
 
 test("fenced services run by hand, and the cluster takes them back with their writes", async () => {
