@@ -2,7 +2,7 @@ import { isIP } from "node:net";
 import type { Answer } from "dns-packet";
 import * as packet from "dns-packet";
 import type { Replica } from "../../core/cluster/apply.ts";
-import { leaseDelayMs } from "../../core/cluster/leases.ts";
+import { isNeverFenced, leaseDelayMs } from "../../core/cluster/leases.ts";
 import { givenName } from "../../core/cluster/machine-names.ts";
 import { isObeying } from "../../core/cluster/machines.ts";
 import type { ClusterState, MachineRecord } from "../../core/cluster/state.ts";
@@ -298,10 +298,10 @@ function unattendedServiceMs(state: ClusterState, parsed: Unit | undefined, mach
 /** For this long without a leader, a query rather waits for the election. */
 const ELECTION_MS = 2_000;
 
-/** Where a unit that needs no lease was last meant to serve. */
+/** Where a unit that no fence stops was last meant to serve. */
 function lastKnownMachines(state: ClusterState, { name, fleet }: Unit): MachineRecord[] {
   const placement = state.placements.get(name);
-  if (!isMeantToServe(state, name) || placement?.exclusive) return [];
+  if (!isMeantToServe(state, name) || (placement?.exclusive && !isNeverFenced(state, name))) return [];
   // Only the leader resolves conflicts.
   const isEverywhere = fleet.isGlobal && fleet.conflicts.length === 0;
   const isHost = ({ id, metadata }: MachineRecord): boolean =>

@@ -139,6 +139,7 @@ test("without quorum, stateless services and machines keep their last addresses"
   const directory = createDirectory(replica);
   await start({
     "web.service": service(),
+    "kept.service": service("Exclusive=yes", "FailoverDelay=infinity"),
     "stopped.service": service(),
     "db.service": service("Exclusive=yes"),
     "proxy.service": service("[X-Fleet]", "Global=true"),
@@ -147,6 +148,7 @@ test("without quorum, stateless services and machines keep their last addresses"
   await requests.desire(["stopped.service"], "loaded", "stop");
   const count = (host: string) => lookUpAlone(replica.state, directory, host, Infinity).places?.length ?? 0;
   assert.equal(["web", "proxy", "m2.machines", "stopped", "db", "edge"].map(count), [1, 2, 1, 0, 0, 0]);
+  assert.is(count("kept"), 1);
   replica.state.machines.set("m2", { ...replica.state.machines.get("m2")!, status: "lost" });
   assert.is(count("proxy"), 1);
 });
