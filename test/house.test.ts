@@ -98,6 +98,13 @@ test("no feature imports the daemon", () => {
   );
 });
 
+test("only the web UI imports its own files", () => {
+  assert.equal(
+    wrongImports(importsOf, (file, target) => !file.startsWith("page/") && target.startsWith("page/")),
+    [],
+  );
+});
+
 test("the order lists each controller once, and only options that exist", () => {
   assert.equal(
     controllerDefinitions().map(({ name, label }) => name ?? label),

@@ -1,10 +1,11 @@
 import type { VNode } from "preact";
 import type { MachineView } from "../api/contract/machine.ts";
+import { callMachine } from "../api/contract/problem.ts";
 import type { MoveAnswer, UnitView } from "../api/contract/unit.ts";
+import { plural } from "../api/contract/words.ts";
 import { includes, type Role } from "../core/cluster/credentials.ts";
 import type { Address } from "./address.ts";
 import { ask, fetched, type Question } from "./dialog.ts";
-import { callMachine, plural } from "./names.ts";
 import { sortMachines } from "./overview.ts";
 import { type Children, h } from "./pieces.ts";
 import { change, type Live } from "./requests.ts";

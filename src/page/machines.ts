@@ -1,11 +1,12 @@
 import type { VNode } from "preact";
+import { conditionOfMachine, machineWord, selectUnits, usersUnits } from "../api/client/conditions.ts";
 import type { MachineView } from "../api/contract/machine.ts";
+import { callMachine } from "../api/contract/problem.ts";
+import { plural } from "../api/contract/words.ts";
 import type { ViewContext } from "./actions.ts";
 import { machineActions } from "./actions.ts";
-import { callMachine, plural } from "./names.ts";
 import { sortMachines } from "./overview.ts";
 import { type Children, facts, h, latestEvents, machineLink, rowsOf, section, state } from "./pieces.ts";
-import { conditionOfMachine, machineWord, selectUnits, usersUnits } from "./status.ts";
 import { unitTable } from "./units.ts";
 
 const EVENTS = 20;

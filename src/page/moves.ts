@@ -1,9 +1,9 @@
 import type { VNode } from "preact";
 import { isHealthy, isLaunched } from "../api/contract/health.ts";
 import type { UnitView } from "../api/contract/unit.ts";
+import { spanWords } from "../api/contract/words.ts";
 import { projectOf } from "../features/containers/options/compose.ts";
 import type { ViewContext } from "./actions.ts";
-import { spanWords } from "./names.ts";
 import { h, machineLink, state, unitLink } from "./pieces.ts";
 
 /** The planned move of a project, or of a service outside any project. */

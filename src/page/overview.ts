@@ -1,12 +1,27 @@
 import type { VNode } from "preact";
+import {
+  type Condition,
+  conditionLabels,
+  conditionOfMachine,
+  conditionOfUnit,
+  conditions,
+  countConditions,
+  isProjectSupport,
+  machineWord,
+  membersWords,
+  type Notice,
+  noticesIn,
+  usersUnits,
+} from "../api/client/conditions.ts";
+import { type AffectedUnit, type Outage, outagesIn } from "../api/client/outages.ts";
 import type { MachineView } from "../api/contract/machine.ts";
+import { callMachine } from "../api/contract/problem.ts";
 import type { UnitView } from "../api/contract/unit.ts";
+import { compareNames, plural, spanWords } from "../api/contract/words.ts";
 import type { ViewContext } from "./actions.ts";
 import { formatAddress } from "./address.ts";
 import { lossCard, lossesIn } from "./lost-writes.ts";
 import { moveCard, movesIn } from "./moves.ts";
-import { callMachine, compareNames, membersWords, plural, spanWords } from "./names.ts";
-import { type AffectedUnit, type Outage, outagesIn } from "./outages.ts";
 import {
   type Children,
   h,
@@ -20,19 +35,6 @@ import {
 } from "./pieces.ts";
 import { projectsSection } from "./projects.ts";
 import type { Live } from "./requests.ts";
-import {
-  type Condition,
-  conditionLabels,
-  conditionOfMachine,
-  conditionOfUnit,
-  conditions,
-  countConditions,
-  isProjectSupport,
-  machineWord,
-  type Notice,
-  noticesIn,
-  usersUnits,
-} from "./status.ts";
 
 const UNITS_PER_CARD = 12;
 

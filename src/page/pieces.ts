@@ -1,10 +1,11 @@
 import { type ComponentChildren, createElement, render, type VNode } from "preact";
+import type { Condition } from "../api/client/conditions.ts";
 import type { MachineRef } from "../api/contract/common.ts";
 import type { EventView } from "../api/contract/member.ts";
+import { callMachine } from "../api/contract/problem.ts";
+import { clockTime } from "../api/contract/words.ts";
 import { formatTimeSpan } from "../core/unit/values.ts";
 import { formatAddress } from "./address.ts";
-import { callMachine, clockTime } from "./names.ts";
-import type { Condition } from "./status.ts";
 
 /** Nothing is drawn for false, null and undefined. */
 export type Children = ComponentChildren | readonly Children[];

@@ -1,9 +1,9 @@
 import type { VNode } from "preact";
+import { conditionOfUnit, stateWords } from "../api/client/conditions.ts";
 import type { UnitView } from "../api/contract/unit.ts";
 import { membershipOf, type ProjectUnits, projectsAmong } from "../features/containers/options/compose.ts";
 import type { ViewContext } from "./actions.ts";
 import { ago, type Children, facts, h, machineLink, section, state, unitLink } from "./pieces.ts";
-import { conditionOfUnit, stateWords } from "./status.ts";
 
 /** The Compose projects, if there are any. */
 export function projectsSection({ live: { cluster }, nowMs }: ViewContext): VNode | null {

@@ -1,25 +1,4 @@
 import type { VNode } from "preact";
-import { describeReason } from "../api/contract/health.ts";
-import type { HistoryAnswer, HistoryEntryView, UnitView } from "../api/contract/unit.ts";
-import { inTermsOf } from "../features/containers/decisions/compose/hints.ts";
-import { may, unitActions, type ViewContext } from "./actions.ts";
-import { type Address, formatAddress } from "./address.ts";
-import { fetched, waitingWords } from "./dialog.ts";
-import { callMachine, spanWords } from "./names.ts";
-import {
-  ago,
-  type Children,
-  facts,
-  h,
-  latestEvents,
-  machineLink,
-  mark,
-  rowsOf,
-  section,
-  state,
-  time,
-  unitLink,
-} from "./pieces.ts";
 import {
   type Condition,
   conditionLabels,
@@ -34,7 +13,29 @@ import {
   sortOrders,
   stateWords,
   usersUnits,
-} from "./status.ts";
+} from "../api/client/conditions.ts";
+import { describeReason } from "../api/contract/health.ts";
+import { callMachine } from "../api/contract/problem.ts";
+import type { HistoryAnswer, HistoryEntryView, UnitView } from "../api/contract/unit.ts";
+import { spanWords } from "../api/contract/words.ts";
+import { inTermsOf } from "../features/containers/decisions/compose/hints.ts";
+import { may, unitActions, type ViewContext } from "./actions.ts";
+import { type Address, formatAddress } from "./address.ts";
+import { fetched, waitingWords } from "./dialog.ts";
+import {
+  ago,
+  type Children,
+  facts,
+  h,
+  latestEvents,
+  machineLink,
+  mark,
+  rowsOf,
+  section,
+  state,
+  time,
+  unitLink,
+} from "./pieces.ts";
 
 const filterOf = ({ query }: Address): Filter => ({
   text: query["q"] ?? "",

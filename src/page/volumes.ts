@@ -1,9 +1,10 @@
 import type { VNode } from "preact";
+import type { Condition } from "../api/client/conditions.ts";
+import { callMachine } from "../api/contract/problem.ts";
+import { plural } from "../api/contract/words.ts";
 import type { VolumeView } from "../features/volumes/routes/contract.ts";
 import type { ViewContext } from "./actions.ts";
-import { callMachine, plural } from "./names.ts";
 import { type Children, h, machineLink, rowsOf, state, unitLink } from "./pieces.ts";
-import type { Condition } from "./status.ts";
 
 export function volumesView({ live: { cluster }, redraw }: ViewContext): readonly VNode[] {
   const all = [...cluster.volumes.values()].sort((a, b) => (a.name < b.name ? -1 : 1));

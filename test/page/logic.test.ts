@@ -1,12 +1,6 @@
 import "../member-features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { emptyCluster } from "../../src/api/client/watched-cluster.ts";
-import type { MachineView } from "../../src/api/contract/machine.ts";
-import type { UnitView } from "../../src/api/contract/unit.ts";
-import { viewEvent } from "../../src/api/views/event.ts";
-import { formatAddress, parseAddress } from "../../src/page/address.ts";
-import { outagesIn } from "../../src/page/outages.ts";
 import {
   conditionOfUnit,
   derivedUnits,
@@ -14,7 +8,13 @@ import {
   selectUnits,
   stateWords,
   usersUnits,
-} from "../../src/page/status.ts";
+} from "../../src/api/client/conditions.ts";
+import { outagesIn } from "../../src/api/client/outages.ts";
+import { emptyCluster } from "../../src/api/client/watched-cluster.ts";
+import type { MachineView } from "../../src/api/contract/machine.ts";
+import type { UnitView } from "../../src/api/contract/unit.ts";
+import { viewEvent } from "../../src/api/views/event.ts";
+import { formatAddress, parseAddress } from "../../src/page/address.ts";
 import { eventView, machineView, unitView } from "./state.ts";
 
 const [w1, w2] = [machineView(1), machineView(2)];

@@ -17,10 +17,9 @@ import { escapeProblems } from "../../features/escapes/routes.ts";
 import { proxyProblems } from "../../features/proxy/routes/problems.ts";
 import { replicationProblems } from "../../features/replica-sets/decisions/problems.ts";
 import type { VolumeView } from "../../features/volumes/routes/contract.ts";
-import { callMachine } from "../../page/names.ts";
 import { certificateProblem } from "./expiry.ts";
 import type { MachineView } from "./machine.ts";
-import { type Problem, problem, problemKinds } from "./problem.ts";
+import { callMachine, type Problem, problem, problemKinds } from "./problem.ts";
 import type { Observed, Reason, UnitView } from "./unit.ts";
 import type { WatchedMember } from "./watch.ts";
 

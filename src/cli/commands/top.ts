@@ -1,24 +1,26 @@
 import { emitKeypressEvents, type Key } from "node:readline";
 import type { Command } from "commander";
-import { emptyCluster, type WatchedCluster } from "../../api/client/watched-cluster.ts";
-import type { MachineView } from "../../api/contract/machine.ts";
-import type { EventView } from "../../api/contract/member.ts";
-import type { UnitView } from "../../api/contract/unit.ts";
-import { EVENTS_MAX } from "../../core/cluster/events.ts";
-import { formatCpu, formatSize } from "../../core/unit/values.ts";
-import { callMachine, clockTime, compareNames, membersWords, plural, spanWords } from "../../page/names.ts";
-import { type Outage, outagesIn } from "../../page/outages.ts";
-import type { Condition } from "../../page/status.ts";
+import type { Condition } from "../../api/client/conditions.ts";
 import {
   conditionOfMachine,
   conditionOfUnit,
   conditions,
   machineWord,
+  membersWords,
   type Notice,
   noticesIn,
   selectUnits,
   stateWords,
-} from "../../page/status.ts";
+} from "../../api/client/conditions.ts";
+import { type Outage, outagesIn } from "../../api/client/outages.ts";
+import { emptyCluster, type WatchedCluster } from "../../api/client/watched-cluster.ts";
+import type { MachineView } from "../../api/contract/machine.ts";
+import type { EventView } from "../../api/contract/member.ts";
+import { callMachine } from "../../api/contract/problem.ts";
+import type { UnitView } from "../../api/contract/unit.ts";
+import { clockTime, compareNames, plural, spanWords } from "../../api/contract/words.ts";
+import { EVENTS_MAX } from "../../core/cluster/events.ts";
+import { formatCpu, formatSize } from "../../core/unit/values.ts";
 import { onExit } from "../exit.ts";
 import { followEvents, keepFollowing } from "../follow.ts";
 import { print, readable } from "../output/terminal.ts";

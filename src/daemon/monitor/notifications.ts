@@ -3,6 +3,7 @@
 import { healthWord, isLaunched } from "../../api/contract/health.ts";
 import { callMachine, type Severity } from "../../api/contract/problem.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
+import { spanWords } from "../../api/contract/words.ts";
 import { type EventId, formatId } from "../../api/views/event.ts";
 import { type ClusterEvent, worded } from "../../core/cluster/events.ts";
 import { nameMachines } from "../../core/cluster/machine-names.ts";
@@ -11,7 +12,6 @@ import type { ClusterState } from "../../core/cluster/state.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { describeLostWrites, readCommand } from "../../features/datasets/routes/lost-writes.ts";
 import type { Alert, Incident, Notification } from "../../features/incidents/state.ts";
-import { spanWords } from "../../page/names.ts";
 
 type History = Pick<ClusterState, "events" | "stays" | "machines">;
 

@@ -1,5 +1,6 @@
 import type { Command } from "commander";
 import type { MachineView } from "../../../api/contract/machine.ts";
+import { plural } from "../../../api/contract/words.ts";
 import {
   addWaitOptions,
   atLeast,
@@ -15,7 +16,6 @@ import { follow } from "../../../cli/follow.ts";
 import { askForMachine, callMachine, findMachine } from "../../../cli/machines/names.ts";
 import { logProgress, output, print, printJson, showProgress } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
-import { plural } from "../../../page/names.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { RebootPlanAnswer, RebootsAnswer } from "../routes.ts";
 

@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import { plural } from "../../../api/contract/words.ts";
 import {
   atLeast,
   type DataLossOptions,
@@ -10,7 +11,6 @@ import { tellIfUnfinished } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/machines/names.ts";
 import { print, printJson, requireConsent, tell } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
-import { plural } from "../../../page/names.ts";
 import type { RebalanceAnswer } from "../routes.ts";
 
 interface Options extends DataLossOptions {

@@ -1,8 +1,8 @@
-import type { WatchedCluster } from "../api/client/watched-cluster.ts";
-import { servingStatusOn } from "../api/contract/health.ts";
-import type { EventView } from "../api/contract/member.ts";
-import type { UnitView } from "../api/contract/unit.ts";
-import { isProjectSupport } from "./status.ts";
+import { servingStatusOn } from "../contract/health.ts";
+import type { EventView } from "../contract/member.ts";
+import type { UnitView } from "../contract/unit.ts";
+import { isProjectSupport } from "./conditions.ts";
+import type { WatchedCluster } from "./watched-cluster.ts";
 
 /** A unit that had to leave a lost machine. */
 export interface AffectedUnit {

@@ -1,10 +1,10 @@
-import type { WatchedCluster } from "../api/client/watched-cluster.ts";
-import { findProblems, isRunning, isUnavailable, runProblem, statusOn } from "../api/contract/health.ts";
-import type { MachineView } from "../api/contract/machine.ts";
-import type { EventView } from "../api/contract/member.ts";
-import { needsAttention, type Problem } from "../api/contract/problem.ts";
-import type { UnitView } from "../api/contract/unit.ts";
-import { callMachine, compareNames } from "./names.ts";
+import { findProblems, isRunning, isUnavailable, runProblem, statusOn } from "../contract/health.ts";
+import type { MachineView } from "../contract/machine.ts";
+import type { EventView } from "../contract/member.ts";
+import { callMachine, needsAttention, type Problem } from "../contract/problem.ts";
+import type { UnitView } from "../contract/unit.ts";
+import { compareNames, plural } from "../contract/words.ts";
+import type { WatchedCluster } from "./watched-cluster.ts";
 
 /** The overall status of a unit or machine, most urgent first. The values also appear in URLs and as CSS classes. */
 export const conditions = ["trouble", "changing", "unknown", "well", "resting"] as const;
@@ -48,6 +48,14 @@ export function conditionOfMachine(machine: MachineView): Condition {
   if (isUnavailable(machine)) return "trouble";
   const word = machineWord(machine);
   return word === "ready" ? "well" : word === "unknown" ? "unknown" : "changing";
+}
+
+/** How many members there are, and who leads them. */
+export function membersWords({ machines, members, leader }: WatchedCluster): string {
+  const leading = [...machines.values()].find(({ role }) => role === "leader");
+  const count = plural(members.size, "member");
+  if (leader === null) return `${count}, no leader`;
+  return leading ? `${count}, leader ${callMachine(leading)}` : count;
 }
 
 export const countConditions = (units: Iterable<UnitView>): ReadonlyMap<Condition, number> => {
