@@ -65,7 +65,7 @@ export const returnScripts = {
       await healed;
       await expectAtHome(tools, home);
     },
-    { members: [1, 3], machines: [1, 2, 3] },
+    { members: [1, 3], machines: [3, 2, 1] },
   ),
 
   /** The first leader may fail before it has missed the late machine. */
@@ -84,7 +84,7 @@ export const returnScripts = {
       (await replicated(tools)).powerOff();
       await tools.serving(service, 30_000);
     },
-    { members: [1, 2, 3], machines: [1, 2, 3], hasDevices: (seed) => seed % 3 === 0 },
+    { members: [1, 2, 3], machines: [3, 2, 1], hasDevices: (seed) => seed % 3 === 0 },
   ),
 
   /** The machine stays off. The outage is longer than the loss limit, but the service could not write during it. */
