@@ -1,13 +1,14 @@
 import type { HostPackage } from "./tools/rig/install.ts";
+import { internetPackages } from "./tools/rig/internet.ts";
 
 /** Programs that tests run on the host. `just ci` and `just test-all` install them; `npm test` never does. */
 export const hostPackages: readonly HostPackage[] = [
+  ...internetPackages,
   { name: "acl", provides: "setfacl" },
   { name: "awscli", provides: "/usr/bin/aws" },
   { name: "btrfs-progs", provides: "mkfs.btrfs" },
   { name: "caddy", provides: "/usr/bin/caddy" },
   { name: "chromium", provides: "chromium" },
-  { name: "curl", provides: "curl" },
   { name: "fish", provides: "fish" },
   { name: "g++", provides: "g++" },
   { name: "iptables", provides: "iptables" },

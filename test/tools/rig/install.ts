@@ -1,10 +1,12 @@
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { accessSync, constants, existsSync } from "node:fs";
 
 /** A Debian package, with a program or file that shows it is there. */
 export interface HostPackage {
   readonly name: string;
   readonly provides: string;
+  /** A service that the package would start. Tests run their own instance, so it is masked before the installation. */
+  readonly service?: string;
 }
 
 /** What the rig needs of the host. */
@@ -68,6 +70,9 @@ export async function installPackages(
   if (!isProvided("apt-get")) {
     throw new Error(`the rig needs ${missing.join(", ")}, and there is no apt-get here to install them`);
   }
+  for (const { name, service } of more)
+    if (service && missing.includes(name) && isProvided("systemctl"))
+      execFileSync("systemctl", ["--quiet", "mask", service]);
   say(`installing ${missing.join(" ")} from apt`);
   const install = ["-o", "DPkg::Lock::Timeout=300", "install", "-y", "--no-install-recommends", ...missing];
   const first = await aptGet(install);
