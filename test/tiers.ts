@@ -36,7 +36,7 @@ export const slowFiles = inFolder(
   "test",
   `cli/transcript core/leader/requests/large-submissions daemon/alone install page/browser template/parameters-stay-text
   template/jinja-reference tools/demo/demo tools/help
-  features/diagnosis/check-output released/commands`,
+  template/caddy-certificates features/proxy/dns-records features/diagnosis/check-output released/commands`,
 );
 
 /** The beginnings of the paths of the client's tests, which also run on macOS. */
@@ -61,7 +61,7 @@ export const ciRigFiles = inFolder(
   `failover/outage storage/replica-set power/compose cluster/bootstrap units/repair
   backups/declared-backup storage/pool-scripts docs/readme
   cluster/upgrade-released docs/tutorial units/health cluster/monitoring machine/machine
-  cluster/restore cluster/reboots failover/address cluster/security units/dns
+  cluster/restore cluster/reboots failover/address cluster/security units/dns units/certificates
   storage/comparison-scripts machine/durable-copies failover/lease failover/leader-change power/sync`,
 );
 

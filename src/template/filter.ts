@@ -25,6 +25,9 @@ export const filters: Readonly<Record<string, (input: unknown, option?: unknown)
   resticFunction: (input, key = "") => resticFunction(listOf(input), textOf(key)),
   dataProgram: dataProgramOf(),
   environment: (input) => listOf(input).map(assignment).join(" "),
+  fail: (message) => {
+    throw new FlotillaError("template-filter", textOf(message));
+  },
 };
 
 /** Keeps systemd from taking `%` for a specifier. */

@@ -6,6 +6,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, request } from "node:http";
 import { request as secureRequest } from "node:https";
 import { tmpdir } from "node:os";
+import { dirname } from "node:path";
+import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { parseUnit } from "../../src/core/unit/unit.ts";
 import { splitWords } from "../../src/core/unit/values.ts";
@@ -16,7 +18,8 @@ import { renderTemplate } from "../../src/template/render.ts";
 /** FLOTILLA_CADDY selects another version. */
 export const caddy = process.env["FLOTILLA_CADDY"] ?? "/usr/bin/caddy";
 const template = await findTemplate("caddy.service");
-const cleanups = [];
+const script = fileURLToPath(new URL("../../src/features/proxy/scripts/certificates.sh", import.meta.url));
+export const cleanups = [];
 
 export async function cleanUp() {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
@@ -41,18 +44,37 @@ export async function startApplication(name) {
   return { address: `127.0.0.1:${port}`, port, requests, stop };
 }
 
-/** `declared` maps the values of Route= to addresses. `holdMs` shortens the time for which requests are held. */
-export async function startProxy(settings, variables, { pem = "", declared = {}, holdMs = 10_000 } = {}) {
+export function temporaryDirectory() {
   const directory = mkdtempSync(`${tmpdir()}/flotilla-caddy-`);
   cleanups.push(() => rmSync(directory, { recursive: true }));
+  return directory;
+}
+
+/**
+ * `declared` maps the values of Route= to addresses. `holdMs` shortens the time for which requests are held. `machine` makes it one
+ * of several proxies: it has a `host`, `ports`, `peers` and an `environment`.
+ */
+export async function startProxy(
+  settings,
+  variables,
+  { pem = "", declared = {}, holdMs = 10_000, machine = undefined } = {},
+) {
+  const directory = temporaryDirectory();
+  const host = machine?.host ?? "127.0.0.1";
   mkdirSync(`${directory}/ingress`);
   writeFileSync(`${directory}/ingress/site.pem`, pem);
   const [plain, secure] = [await startApplication(""), await startApplication("")];
   for (const placeholder of [plain, secure]) placeholder.stop();
+  const { httpPort, tlsPort } = machine?.ports ?? { httpPort: plain.port, tlsPort: secure.port };
   const { text } = renderTemplate(template, { issuer: "internal", ...settings });
   const valuesOf = (key) =>
     [...text.matchAll(new RegExp(`^${key}=(.*)`, "gm"))].map(([, value]) =>
-      value.replaceAll("%t", directory).replaceAll("%N", "ingress").replaceAll("/usr/bin/caddy", caddy),
+      value
+        .replace(/\S*flotilla-certificates.sh/, script)
+        .replaceAll("%t", directory)
+        .replaceAll("%N", "ingress")
+        .replaceAll("%%", "%")
+        .replaceAll("/usr/bin/caddy", caddy),
     );
   const environmentOf = (upstreams, sites) =>
     Object.fromEntries(
@@ -67,20 +89,22 @@ export async function startProxy(settings, variables, { pem = "", declared = {},
           ...parseUnit("a.service", `[X-Flotilla]\nPort=http:1\nRoute=${route}`).flotilla.routes[0],
           addresses,
         })),
+        machine?.peers,
       ),
     );
-  const local = `{\nhttp_port ${plain.port}\nhttps_port ${secure.port}\ndefault_bind 127.0.0.1`;
+  const local = `{\nhttp_port ${httpPort}\nhttps_port ${tlsPort}\ndefault_bind ${host}\nrenew_interval 1s`;
   const input = [local, ...valuesOf("StandardInputText").slice(1)]
     .join("\n")
     .replaceAll(" 10s", ` ${holdMs}ms`)
     .replace("< 10000", `< ${holdMs}`);
   const run = (line, more) => {
-    const [program, ...args] = splitWords(line.replaceAll("$$", "$"), "drop");
+    const [program, ...args] = splitWords(line.replace(/^-/, "").replaceAll("$$", "$"), "drop");
     const env = {
-      PATH: process.env["PATH"],
+      PATH: `${dirname(caddy)}:${process.env["PATH"]}`,
       XDG_DATA_HOME: directory,
       XDG_CONFIG_HOME: directory,
       RUNTIME_DIRECTORY: `${directory}/ingress`,
+      ...machine?.environment,
       ...more,
     };
     const running = promisify(execFile)(program, args, { env });
@@ -88,26 +112,32 @@ export async function startProxy(settings, variables, { pem = "", declared = {},
     return running;
   };
   // The commands that need root are left to the tests on machines.
-  for (const line of valuesOf("ExecStartPre").filter((one) => one.startsWith("/"))) await run(line, {});
+  const runSteps = async (key, environment) => {
+    for (const line of valuesOf(key).filter((one) => /^-?\//.test(one))) await run(line, environment);
+  };
+  await runSteps("ExecStartPre", environmentOf(variables, declared));
   const server = run(valuesOf("ExecStart")[0], environmentOf(variables, declared));
-  cleanups.push(() => {
+  const kill = () => {
     void server.child.kill("SIGKILL");
     return Promise.allSettled([server]);
-  });
+  };
+  cleanups.push(kill);
   const hasStarted = new Promise((resolve) =>
     server.child.stderr.on("data", (log) => log.includes("serving initial configuration") && resolve(true)),
   );
   await Promise.race([server, hasStarted]);
+  await runSteps("ExecStartPost", environmentOf(variables, declared));
   const send = (url, options = {}) => {
     const { protocol, hostname, pathname: path } = new URL(url);
-    const common = { host: "127.0.0.1", path, agent: false, ...options };
+    const common = { host, path, agent: false, ...options };
     common.headers = { host: hostname, ...options.headers };
     return protocol === "http:"
-      ? request({ ...common, port: plain.port })
-      : secureRequest({ ...common, port: secure.port, servername: hostname, rejectUnauthorized: false });
+      ? request({ ...common, port: httpPort })
+      : secureRequest({ ...common, port: tlsPort, servername: hostname, rejectUnauthorized: false });
   };
   return {
-    reload: (changed, sites = declared) => run(valuesOf("ExecReload").at(-1), environmentOf(changed, sites)),
+    kill,
+    reload: (changed, sites = declared) => runSteps("ExecReload", environmentOf(changed, sites)),
     /** The status, followed by the redirection or the body. */
     ask: async (url, { body = undefined, ...options } = {}) => {
       const [response] = await once(

@@ -256,8 +256,21 @@ interface Reboots extends Part, RebootLocks {
 /** Reboots are polled, because there is no notification when a member has caught up or a unit cannot move. */
 const POLL_MS = 500;
 
+const votersOf = ({ voters, consensus }: Leader): RebootFacts["voters"] =>
+  voters().map((member) => ({
+    id: member.id,
+    host: hostOf(member),
+    isLeader: member.id === consensus.id,
+    status: consensus.health(member.id)?.status ?? "down",
+  }));
+
+function pendingWithdrawal({ view: { state }, upstreams }: Leader): string | undefined {
+  const unit = isRebooting(state, state.rebootTurn?.machine ?? "") ? upstreams.cachedBy() : undefined;
+  return unit && `the earlier records of ${unit} have not expired`;
+}
+
 function createReboots(context: Leader): Reboots {
-  const { view, clock, propose, controllers, situation, log, consensus, drains } = context;
+  const { view, clock, propose, controllers, situation, log, drains } = context;
   const { state } = view;
   const volumes = context.syncVolumes.reboots;
   let sent: RebootSlot | undefined;
@@ -266,15 +279,11 @@ function createReboots(context: Leader): Reboots {
 
   const wasSent = ({ machine, bootId }: RebootSlot) => sent?.machine === machine && sent.bootId === bootId;
   const facts = (): RebootFacts => ({
-    voters: context.voters().map((member) => ({
-      id: member.id,
-      host: hostOf(member),
-      isLeader: member.id === consensus.id,
-      status: consensus.health(member.id)?.status ?? "down",
-    })),
+    voters: votersOf(context),
     checks: context,
     volumes,
     drainOf: drains.progress,
+    pendingWithdrawal: () => pendingWithdrawal(context),
     wasSent,
   });
   const perform = async (task: RebootTask): Promise<void> => {
@@ -321,6 +330,7 @@ function createReboots(context: Leader): Reboots {
     obstacle(machine) ??
     volumes.obstacle(hasReturned(machine) ? undefined : machine.id) ??
     runningJob(situation(), machine) ??
+    pendingWithdrawal(context) ??
     (blocked?.slot === state.rebootTurn ? inhibited : undefined);
   look();
   return {

@@ -36,6 +36,8 @@ export interface RebootFacts {
   readonly volumes: Omit<VolumeReboots, "prepare">;
   /** The progress of a machine's drain, or undefined if it is not being drained. */
   drainOf(machine: string): DrainProgress | undefined;
+  /** Why clients may still be sent to the machine that holds the slot, if there is a reason. */
+  pendingWithdrawal(): string | undefined;
   /** Whether this leader has told the machine to reboot. */
   wasSent(slot: RebootSlot): boolean;
 }
@@ -119,6 +121,7 @@ function decideWithSlot(now: Situation, facts: RebootFacts, slot: RebootSlot): V
   if (problem !== undefined) return { ...stop(problem), holdMs: HEALTHY_MS_MAX };
   const wait = awaitCopies(facts, HEALTHY_MS_MAX, machine.id);
   if (wait) return wait;
+  if (facts.pendingWithdrawal() !== undefined) return {};
   const preparation = facts.volumes.preparation();
   if (preparation === "needed") return { task: { do: "prepare-volumes", slot } };
   return slot.isLock || preparation === "pending" ? {} : { task: { do: "reboot", slot } };
@@ -152,7 +155,12 @@ export function slotObstacle(
   const left = facts.drainOf(id)?.left ?? 0;
   if (left > 0) return `units still on the machine: ${left}`;
   const unprepared = facts.volumes.preparation() === "done" ? undefined : "its volumes are being prepared";
-  return rebootObstacle(now, facts, machine) ?? facts.volumes.obstacle(id) ?? unprepared;
+  return (
+    rebootObstacle(now, facts, machine) ??
+    facts.volumes.obstacle(id) ??
+    facts.pendingWithdrawal() ??
+    unprepared
+  );
 }
 
 /** Describes a timer's job that a drain of the machine would abort. Backups do not count: a move makes its own. */

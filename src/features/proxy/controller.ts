@@ -35,6 +35,8 @@ interface Upstreams extends Part {
   isAwaited(unit: string, machine: string): boolean;
   /** Whether the unit runs there, and a proxy is about to drop it or has just done so. */
   isDraining(unit: string, machine: string): boolean;
+  /** A unit with UpstreamTTL= whose clients may still use an earlier list. A new leader waits for the whole TTL again. */
+  cachedBy(): string | undefined;
   /** The machines on which the proxy has rejected its current list, and still uses an older one. */
   outdatedOn(unit: string): readonly string[];
 }
@@ -86,17 +88,28 @@ async function ensureAuthority({ view: { state }, clock, propose }: Leader): Pro
   return state.proxyAuthority ?? undefined;
 }
 
+/** The file that a proxy was last given. The other fields are set when the proxy has accepted it. */
+interface WrittenFile extends UpstreamFile {
+  readonly link?: MachineLink;
+  readonly hasAuthority?: boolean;
+  readonly acceptedMs?: number;
+}
+
+/** `ageOf` is the time since a unit has accepted its current list, and negative until it has. */
+function isCached(leader: Leader, unit: string, ageOf: (key: string) => number): boolean {
+  const { catalog, state } = leader.view;
+  const ttlMs = catalog.get(unit)?.flotilla.upstreamTtlMs;
+  if (ttlMs === undefined || state.units.get(unit)?.desired !== "launched") return false;
+  return keysOf(leader, [unit]).some((key) => ageOf(key) < ttlMs);
+}
+
 function createUpstreams(leader: Leader): Upstreams {
   const { view, controllers, clock, startOrder, watchers } = leader;
   const facts = factsOf(leader);
   const onProgress = (): void => queueMicrotask(() => startOrder.look([delivery]));
   const proxies = new Set<string>();
   const routed = new Set<string>();
-  /** The file that each proxy was last given; `link` is undefined unless the proxy has accepted it. */
-  const written = new Map<
-    string,
-    UpstreamFile & { readonly link?: MachineLink; readonly hasAuthority?: boolean }
-  >();
+  const written = new Map<string, WrittenFile>();
   const draining = new Map<string, Drain>();
   const drainingAt = (key: string): readonly string[] => unitsIn(draining.get(key), clock.now());
   const outdated = new Set<string>();
@@ -117,7 +130,7 @@ function createUpstreams(leader: Leader): Upstreams {
     const proxy = definitionOn(view, unit, machine);
     if (!link || !proxy || !isProxy(proxy) || wantedOn(view, machine, unit).kind === "absent")
       return undefined;
-    const file = describeUpstreams(facts, proxy.flotilla, routed, last?.listed ?? new Set());
+    const file = describeUpstreams(facts, proxy, routed, last?.listed ?? new Set());
     const hasAuthority = usesAuthority(proxy) && supports(view.state, "proxy-authority");
     const isCurrent = last?.link === link && last.text === file.text && last.hasAuthority === hasAuthority;
     return isCurrent ? undefined : { unit, link, file, hasAuthority };
@@ -142,7 +155,7 @@ function createUpstreams(leader: Leader): Upstreams {
         throw error;
       });
       setOutdated(key, false);
-      written.set(key, { ...file, link, hasAuthority });
+      written.set(key, { ...file, link, hasAuthority, acceptedMs: clock.now() });
       draining.set(key, { units, untilMs: units.length > 0 ? clock.now() + DRAIN_MS : 0 });
     },
     onProblem: onProgress,
@@ -157,6 +170,8 @@ function createUpstreams(leader: Leader): Upstreams {
   const isDraining = (unit: string, machine: string): boolean =>
     servingStatusOn(facts, unit, machine).state === "ready" &&
     keys().some((key) => drainingAt(key).includes(unit) || isToBeDropped(unit, key));
+  const ageOf = (key: string): number =>
+    updateOf(key) ? -1 : clock.now() - (written.get(key)?.acceptedMs ?? -Infinity);
   // The health checks and the rollouts must have seen the change first.
   const checkAll = (): void => void (proxies.size > 0 && queueMicrotask(() => queue.look(keys())));
   return {
@@ -177,6 +192,7 @@ function createUpstreams(leader: Leader): Upstreams {
     isAwaited: (unit, machine) =>
       (proxies.has(unit) && isDue(`${unit} ${machine}`)) || isDraining(unit, machine),
     isDraining,
+    cachedBy: () => [...proxies].find((unit) => isCached(leader, unit, ageOf)),
     outdatedOn: (unit) => [...controllers.keys()].filter((machine) => outdated.has(`${unit} ${machine}`)),
     end: queue.end,
   };

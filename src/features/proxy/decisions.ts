@@ -4,7 +4,7 @@ import type { MachineRecord } from "../../core/cluster/state.ts";
 import type { Situation } from "../../core/leader/decisions/situation.ts";
 import { type Checks, servingStatusOn, statusOn } from "../../core/leader/decisions/status.ts";
 import { isRunning } from "../../core/reconcile/plan.ts";
-import { isGlobalLoadedOn } from "../../core/schedule/constraint.ts";
+import { isGlobalLoadedOn, unmatchedMetadata } from "../../core/schedule/constraint.ts";
 import { firstAnswer } from "../../core/schedule/hooks.ts";
 import { definitionOn, type View } from "../../core/schedule/view.ts";
 import type { FlotillaOptions } from "../../core/unit/flotilla.ts";
@@ -13,6 +13,7 @@ import { FlotillaError } from "../../util/error.ts";
 import {
   claimOf,
   isUpstreamOf,
+  ordersOnEachMachine,
   originOf,
   type ProxyOptions,
   portFor,
@@ -68,10 +69,11 @@ const isRestartDue = (facts: UpstreamFacts, unit: string, machine: string): bool
 /** The environment file of a proxy. `routed` names the units with Route=, and `before` is `listed` of the proxy's present file. */
 export function describeUpstreams(
   facts: UpstreamFacts,
-  { upstreams, proxy }: Pick<FlotillaOptions, "upstreams" | "proxy">,
+  unit: Unit,
   routed: Iterable<string>,
   before: ReadonlySet<string>,
 ): UpstreamFile {
+  const { upstreams, proxy } = unit.flotilla;
   const listed = new Set<string>();
   let isFinal = true;
   const addressesOf = (endpoints: readonly Endpoint[]): string[] => {
@@ -94,9 +96,25 @@ export function describeUpstreams(
         routes.find((own) => claimOf(own) === claimOf(route));
       return { ...route, addresses: addressesOf(endpointsOf(facts, names, routeIn)) };
     });
-    for (const [variable, text] of caddyVariables(proxy, own, routes)) lines.push(`${variable}="${text}"\n`);
+    const peers = peersOf(facts.view, unit);
+    for (const [variable, text] of caddyVariables(proxy, own, routes, peers))
+      lines.push(`${variable}="${text}"\n`);
   }
   return { text: lines.join(""), isFinal, listed };
+}
+
+const addressOn = ({ address }: MachineRecord, port: number): string =>
+  `${address.includes(":") ? `[${address}]` : address}:${port}`;
+
+/**
+ * The HTTP addresses of a proxy that orders certificates on several machines; otherwise none. The list ignores the machines' state,
+ * so it is complete at the first start, and an outage causes no reload.
+ */
+export function peersOf({ state }: View, proxy: Unit): string[] {
+  const peers = [...state.machines.values()]
+    .filter(({ metadata }) => !unmatchedMetadata(proxy.fleet.metadata, metadata))
+    .map((machine) => addressOn(machine, 80));
+  return ordersOnEachMachine(proxy) && peers.length > 1 ? [...new Set(peers)].sort() : [];
 }
 
 /**
@@ -151,8 +169,11 @@ function endpointsOf(
         const target = options && targetIn(options);
         const port = target && portFor(target, options.ports);
         if (port === undefined) return [];
-        const host = machine.address.includes(":") ? `[${machine.address}]` : machine.address;
-        return { unit: name, address: `${host}:${port}`, readiness: readinessOf(facts, name, machine) };
+        return {
+          unit: name,
+          address: addressOn(machine, port),
+          readiness: readinessOf(facts, name, machine),
+        };
       });
     });
 }
@@ -176,7 +197,7 @@ function readinessOf(facts: UpstreamFacts, unit: string, machine: MachineRecord)
   const controller = facts.machines.get(machine.id);
   // A new leader has not observed the unit yet, and must not take it away from a proxy that uses it.
   if (controller?.phase === "connecting" && machine.status === "up" && !state.ailments.has(unit))
-    return "serving";
+    return isEmptied(state, machine) ? "leaving" : "serving";
   if (servingStatusOn(facts, unit, machine.id).state !== "ready")
     return readinessWithoutProcess(facts, unit, machine.id);
   const { state: checked, code } = servingStatusOn(facts, unit, machine.id, facts);
@@ -213,6 +234,7 @@ export function caddyVariables(
   proxy: ProxyOptions,
   own: ReadonlyMap<string, readonly string[]>,
   declared: readonly ServedRoute[],
+  peers: readonly string[] = [],
 ): Map<string, string> {
   const all = [...own, ...declared.map((route) => [urlOf(route), route.addresses] as const)];
   const retries = all
@@ -223,13 +245,53 @@ export function caddyVariables(
       "import retry",
       "}",
     ]);
-  return new Map([
+  const variables = new Map([
     ...[...own].map(
       ([id, addresses]) => [`CADDY_${id}`, firstAttempt(id, [], addresses).join("\n")] as const,
     ),
     ["CADDY_RETRIES", retries.join("\n")],
-    ["CADDY_SITES", caddySites(proxy, declared)],
+    ["CADDY_SITES", caddySites(proxy, declared, peers)],
   ]);
+  if (peers.length === 0) return variables;
+  // A challenge in the TLS handshake cannot be relayed.
+  return variables.set("CADDY_CHALLENGES", "disable_tlsalpn_challenge").set("CADDY_PEERS", peers.join(" "));
+}
+
+const CHALLENGES = "/.well-known/acme-challenge/*";
+
+/**
+ * The directives of a site on port 80 that answers with `response`. A CA may send its challenge to any proxy, but only the one that
+ * has ordered the certificate knows the answer, which Caddy gives before any directive. The others ask each peer in turn.
+ */
+function withChallengeRelay(response: string, peers: readonly string[]): string[] {
+  if (peers.length === 0) return [response];
+  return [
+    "map {upstream_hostport} {next_peer} {",
+    ...peers.slice(1).map((peer, index) => `${peers[index]} ${peer}`),
+    `default ${peers[0]}`,
+    "}",
+    "@relayed header Flotilla-Relayed *",
+    "route {",
+    // Caddy tries the next peer only if there is no response.
+    "abort @relayed",
+    `reverse_proxy ${CHALLENGES} {next_peer} {`,
+    "header_up Flotilla-Relayed yes",
+    `lb_retries ${peers.length - 1}`,
+    "transport http {",
+    "keepalive off",
+    "dial_timeout 1s",
+    "response_header_timeout 3s",
+    "}",
+    "}",
+    response,
+    "}",
+    // An application may answer challenges of its own behind the redirection.
+    "handle_errors {",
+    `route ${CHALLENGES} {`,
+    response,
+    "}",
+    "}",
+  ];
 }
 
 /**
@@ -254,7 +316,11 @@ function firstAttempt(id: string, matcher: readonly string[], addresses: readonl
 }
 
 /** The sites that a proxy has besides its own routes. */
-export function caddySites(proxy: ProxyOptions, declared: readonly ServedRoute[]): string {
+export function caddySites(
+  proxy: ProxyOptions,
+  declared: readonly ServedRoute[],
+  peers: readonly string[] = [],
+): string {
   const sites = new Map<string, readonly string[] | "own">(
     proxy.routes.map((route) => [originOf(route), "own"]),
   );
@@ -269,17 +335,27 @@ export function caddySites(proxy: ProxyOptions, declared: readonly ServedRoute[]
     .filter(({ isSecure }) => isSecure)
     .sort((a, b) => Number(b.port === 443) - Number(a.port === 443));
   // The site for unknown hosts would take precedence over Caddy's own redirections.
-  for (const { host, port } of secure.filter(({ host }) => host !== ""))
-    add({ ...anyHost(false), host }, () => [
-      "import listen",
-      `redir https://{host}${port === 443 ? "" : `:${port}`}{uri} 308`,
-    ]);
+  const redirected = new Map<string, number>();
+  for (const { host, port } of secure) {
+    const origin = originOf({ ...anyHost(false), host });
+    if (host !== "" && !sites.has(origin) && !redirected.has(origin)) redirected.set(origin, port);
+  }
+  for (const port of new Set(redirected.values())) {
+    const origins = [...redirected.keys()].filter((origin) => redirected.get(origin) === port);
+    const redirection = `redir https://{host}${port === 443 ? "" : `:${port}`}{uri} 308`;
+    sites.set(origins.join(" "), ["import listen", ...withChallengeRelay(redirection, peers)]);
+  }
   const listeners = [
     ...(proxy.routes.length === 0 ? [anyHost(true)] : []),
     ...(proxy.routes.length === 0 || secure.length > 0 ? [anyHost(false)] : []),
     ...routes.map(({ isSecure, port }) => anyHost(isSecure, port)),
   ];
-  for (const listener of listeners) add(listener, () => ["import listen", `respond ${NOT_FOUND}`]);
+  // A peer may learn of a new host, and order its certificate, before this proxy does.
+  for (const listener of listeners)
+    add(listener, () => [
+      "import listen",
+      ...withChallengeRelay(`respond ${NOT_FOUND}`, listener.port === 80 ? peers : []),
+    ]);
   return [...sites]
     .flatMap(([origin, lines]) => (lines === "own" ? [] : [`${origin} {`, ...lines, "}"]))
     .join("\n");

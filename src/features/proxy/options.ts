@@ -12,10 +12,12 @@ import {
 import { listOf, wordsOf } from "../../core/unit/parse-context.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import type { NamedPort } from "../../core/unit/values.ts";
+import { upToAnHour } from "../rollouts/options.ts";
 
 declare module "../../core/unit/flotilla.ts" {
   interface FlotillaOptions {
     readonly upstreams: readonly Upstream[];
+    readonly upstreamTtlMs: number | undefined;
     /** The host names and paths under which the proxies serve the unit. */
     readonly routes: readonly Route[];
     readonly proxy: ProxyOptions | undefined;
@@ -183,6 +185,13 @@ export const isProxy = (unit: Unit | undefined): boolean =>
 /** Whether a proxy reads the file with the shared CA. An option for this would be refused until all members are upgraded. */
 export const usesAuthority = ({ text }: Unit): boolean => text.includes("%t/flotilla-files/%n.authority");
 
+/** Whether a proxy obtains its own certificates through ACME on each machine. It reads the text, which also works for earlier releases. */
+export const ordersOnEachMachine = ({ text, fleet, flotilla: { proxy } }: Unit): boolean =>
+  fleet.isGlobal &&
+  proxy !== undefined &&
+  proxy.certificate === undefined &&
+  !/^(RequiresMountsFor=|StandardInputText=(local_certs|tls internal))/m.test(text);
+
 export const portFor = (
   { portName }: Pick<Upstream, "portName">,
   ports: readonly NamedPort[],
@@ -203,6 +212,16 @@ const options: readonly FlotillaOption[] = [
       "If no instance is healthy, the running instances are listed. An instance that is down stays listed only while it is " +
       "being restarted and no other runs.",
     read: (ctx) => ({ upstreams: readUpstreams(ctx) }),
+  },
+  {
+    name: "UpstreamTTL",
+    value: "TIME",
+    example: "UpstreamTTL=30s (at most 1h)",
+    format: 15,
+    meaning:
+      "Set by the template dns-records.service: how long clients may still use an address that has left the list of Upstream=. " +
+      "A planned reboot waits this long after the unit has received the list without the machine.",
+    read: (ctx) => ({ upstreamTtlMs: readOption(ctx, "UpstreamTTL", upToAnHour) }),
   },
   {
     name: "Route",

@@ -11,6 +11,7 @@ import {
   caddyVariables,
   certificateOf,
   invalidCertificate,
+  peersOf,
   type ServedRoute,
 } from "./decisions.ts";
 import {
@@ -222,7 +223,8 @@ function refuseOversizedProxy(view: View, before: readonly Unit[], after: readon
 }
 
 /** The size of the longest variable if every instance runs, on the machine with the longest address. */
-function bytesOfSites({ state }: View, units: readonly Unit[]): number {
+function bytesOfSites(view: View, units: readonly Unit[]): number {
+  const { state } = view;
   const hostLength = Math.max(0, ...[...state.machines.values()].map(({ address }) => address.length));
   const address = "x".repeat(hostLength + "[]:65535".length);
   const routes = new Map<string, ServedRoute>();
@@ -232,14 +234,28 @@ function bytesOfSites({ state }: View, units: readonly Unit[]): number {
       const known = routes.get(urlOf(route))?.addresses ?? [];
       routes.set(urlOf(route), { ...route, addresses: [...known, ...Array<string>(count).fill(address)] });
     }
-  const variables = units.flatMap(({ flotilla: { proxy } }) =>
-    proxy?.isShared ? [...caddyVariables(proxy, new Map(), [...routes.values()]).values()] : [],
+  const variables = units.flatMap((unit) =>
+    unit.flotilla.proxy?.isShared
+      ? [
+          ...caddyVariables(
+            unit.flotilla.proxy,
+            new Map(),
+            [...routes.values()],
+            peersOf(view, unit),
+          ).values(),
+        ]
+      : [],
   );
   return Math.max(0, ...variables.map(({ length }) => length));
 }
 
 function warningsOfUpstreams({ state, catalog }: View, { flotilla }: Unit): UnitWarning[] {
   return flotilla.upstreams.flatMap((upstream) => {
+    if (flotilla.upstreamTtlMs !== undefined && !catalog.get(upstream.unit))
+      return {
+        line: 1,
+        message: `no address is published until ${upstream.unit} exists; check the parameter proxy`,
+      };
     const lacksPort = (name: string): boolean =>
       isUpstreamOf(upstream, name) &&
       !parseUnitName(name).isTemplate &&
@@ -258,6 +274,40 @@ function warningsOfRoutes(view: View, { flotilla }: Unit): UnitWarning[] {
   return [{ line: 1, message }];
 }
 
+/** The certificates that Let's Encrypt issues in a week. */
+const weeklyLimits = { perHost: 5, perDomain: 50 };
+
+/** Approximates the registered domain without the Public Suffix List: example.org, or example.co.uk. */
+const domainOf = (host: string): string =>
+  /[^.]+\.((com?|org|net|ac|gov)\.\w\w|[^.]+)$/.exec(host)?.[0] ?? host;
+
+function exceededLimit(proxies: number, sites: readonly Site[]): string | undefined {
+  const domains = [...new Set(sites.filter(({ isSecure }) => isSecure).map(({ host }) => host))].map(
+    domainOf,
+  );
+  if (domains.length > 0 && proxies > weeklyLimits.perHost)
+    return `${weeklyLimits.perHost} a week for one host`;
+  const countOf = (domain: string): number => domains.filter((other) => other === domain).length;
+  const full = domains.find((domain) => countOf(domain) * proxies > weeklyLimits.perDomain);
+  return full && `${weeklyLimits.perDomain} a week for the ${countOf(full)} hosts of ${full}`;
+}
+
+function warningsOfRateLimits(view: View, unit: Unit): UnitWarning[] {
+  if (!unit.flotilla.proxy && !unit.flotilla.routes.some(({ isSecure }) => isSecure)) return [];
+  const all = routingUnits(view);
+  return all.flatMap((other) => {
+    const { proxy } = other.flotilla;
+    const isAffected = unit.flotilla.proxy ? other.name === unit.name : proxy?.isShared;
+    if (!proxy || !isAffected || /=acme_ca (?!https:\/\/acme-v02\.api\.letsencrypt)/.test(other.text))
+      return [];
+    const count = peersOf(view, other).length;
+    const declared = proxy.isShared ? all.flatMap(({ flotilla }) => flotilla.routes) : [];
+    const limit = exceededLimit(count, [...proxy.routes, ...declared]);
+    const message = `${other.name} orders certificates on each of ${count} machines, but Let's Encrypt issues only ${limit}; set its parameter metadata to select fewer machines, or address to run one proxy`;
+    return limit ? { line: 1, message } : [];
+  });
+}
+
 export const hooks: RequestHooks = {
   checkSubmission: {
     expanded: ({ leader, given, units }) => {
@@ -265,5 +315,9 @@ export const hooks: RequestHooks = {
       checkRoutes(leader.view, units, predecessors, leader.clock.wall());
     },
   },
-  warnings: (view, unit) => [...warningsOfUpstreams(view, unit), ...warningsOfRoutes(view, unit)],
+  warnings: (view, unit) => [
+    ...warningsOfUpstreams(view, unit),
+    ...warningsOfRateLimits(view, unit),
+    ...warningsOfRoutes(view, unit),
+  ],
 };

@@ -1,9 +1,11 @@
+import type { UnitRecord } from "../../core/cluster/state.ts";
 import { filesDirectory } from "../../core/lease/paths.ts";
 import type { BindOperation } from "../../core/machine/link.ts";
 import { runScript } from "../../core/machine/script.ts";
 import type { Connection } from "../../core/machine/ssh/ssh.ts";
 import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
-import { shellScript } from "../../util/shell-script.ts";
+import type { Attachment } from "../../core/unit/attachment.ts";
+import { scriptVersion, shellScript } from "../../util/shell-script.ts";
 
 /** Writes a proxy's environment file, and reloads the proxy if it runs with another. `authority` is the shared CA. Rejects with "reload-failed". */
 async function setUpstreams(
@@ -32,4 +34,17 @@ declare module "../../core/machine/link.ts" {
   interface MachineOperations extends ReturnType<typeof operations> {}
 }
 
-export const hooks: ScriptHooks = { operations };
+/** Adds the script that a unit of this feature's templates calls. It is not stored, so an upgrade replaces it without a restart. */
+function withSuppliedScript(record: UnitRecord): UnitRecord {
+  const [, name, source] = /%n\/(flotilla-(certificates|dns-records)\.sh) /.exec(record.text) ?? [];
+  if (name === undefined) return record;
+  const text = shellScript(`features/proxy/scripts/${source}.sh`);
+  const script: Attachment = { kind: "file", name, text, mode: 0o644, isSecret: false };
+  const { files = [], filesVersion = 0 } = record;
+  return { ...record, files: [...files, script], filesVersion: filesVersion + scriptVersion(text) };
+}
+
+export const hooks: ScriptHooks = {
+  operations,
+  extendUnit: (_, record) => ({ record: withSuppliedScript(record) }),
+};

@@ -10,7 +10,7 @@ declare module "../../core/unit/flotilla.ts" {
   }
 }
 
-function upToAnHour(text: string): number | undefined {
+export function upToAnHour(text: string): number | undefined {
   const ms = parseTimeSpan(text);
   return ms !== undefined && ms <= 3_600_000 ? ms : undefined;
 }

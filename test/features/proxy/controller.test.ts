@@ -66,6 +66,28 @@ test("more routes than the proxy can be started with are refused", async () => {
   assert.match(await refusal(service("a.service", 8001, hosts(500))), "the limit is 127 KiB");
 });
 
+test("proxies that would exceed the limits of Let's Encrypt cause a warning", async () => {
+  const warningOf = async (machines, hosts, settings = {}) => {
+    const { requests } = await leading(...Array.from({ length: machines }, (_, index) => `m${index + 1}`));
+    await requests.submit([proxy(settings)], {}, "proxy");
+    const [{ warnings }] = await requests.submit([service("a.service", 8000, hosts)], {}, "service");
+    return warnings.map(({ message }) => message).find((message) => message.includes("Let's Encrypt"));
+  };
+  const hosts = (count, domain) =>
+    Array.from({ length: count }, (_, index) => `h${index}.${domain}`).join(" ");
+  assert.match(await warningOf(6, "a.test"), /each of 6 machines.* 5 a week for one host/);
+  assert.match(await warningOf(3, hosts(17, "a.test")), "50 a week for the 17 hosts of a.test");
+  assert.not.ok(await warningOf(5, hosts(10, "a.test")));
+  assert.not.ok(await warningOf(3, hosts(17, "co.uk")));
+  for (const settings of [
+    { issuer: "internal" },
+    { issuer: "https://ca.test" },
+    { storage: "/srv/a" },
+    { metadata: ["role=edge"] },
+  ])
+    assert.not.ok(await warningOf(6, "a.test", settings));
+});
+
 test("the proxy follows the routes of services that come, change and go", async () => {
   const { submit, sites, requests, pass } = await scene();
   const [early] = await submit(service("a.service", 8000, "a.test"));

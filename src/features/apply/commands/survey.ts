@@ -5,7 +5,7 @@ import { type KnownUnit, submissionOf, type Warning } from "../../../cli/units/r
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { checkLocalArtifacts } from "../../artifacts/commands/check.ts";
 import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
-import { serviceOf } from "../../proxy/options.ts";
+import { ordersOnEachMachine, serviceOf } from "../../proxy/options.ts";
 import type { CheckAnswer } from "../routes/hooks.ts";
 import type { SourceUnit, Tree } from "./directory.ts";
 import { requestCheck } from "./dry-run.ts";
@@ -59,6 +59,15 @@ async function withEarlierRenderings({ units, known, outdated }: Sources): Promi
   const withOldScripts = result.filter((local, index) => local !== units[index]).map(({ unit }) => unit.name);
   for (const name of new Set([...outdated, ...withOldScripts]))
     tell(newerRenderingNote(name, "apply --rerender"));
+  for (const { unit } of result)
+    if (
+      ordersOnEachMachine(unit) &&
+      !unit.text.includes("flotilla-certificates.sh") &&
+      [...outdated].includes(unit.name)
+    )
+      tell(
+        `Until then, ${unit.name} may fail some of the CA's validations, and a power cut can stop it from obtaining certificates.`,
+      );
   return result;
 }
 

@@ -62,6 +62,30 @@ test("one machine goes down after the other, each empty, and the next one only w
   assert.is(round()?.stopped, null);
 });
 
+test("a reboot waits until its address is withdrawn, and then for UpstreamTTL=", async () => {
+  const { order, pass, down, machines, start } = await rebooting();
+  let published = "";
+  let isReachable = true;
+  machines["m1"]!.link.setUpstreams = async (_, text) => {
+    if (!isReachable) throw new Error("the name server does not answer");
+    published = text;
+  };
+  await start({
+    "web.service": `${service}[X-Fleet]\nGlobal=yes\n[X-Flotilla]\nPort=https:443\n`,
+    "dns.service": `${pinned}[X-Flotilla]\nUpstream=WEB=web.service\nUpstreamTTL=60\n`,
+  });
+  await pass(70_000);
+  assert.is(published.split(" ").length, 3);
+  isReachable = false;
+  await order(["m2"]);
+  await pass(70_000);
+  isReachable = true;
+  await pass(55_000);
+  assert.equal([published.split(" ").length, down("m2")], [2, 0]);
+  await pass(40_000);
+  assert.is(down("m2"), 1);
+});
+
 test("a unit that no machine takes stops it, unless it may be interrupted", async () => {
   const { order, pass, down, round, home, reboot, turn, machines } = await rebooting({ "p.service": pinned });
   await order(["m1", "m2"]);
@@ -148,6 +172,7 @@ test("the leader hands over before its machine goes down, and no majority is eve
     voters,
     checks: { healthChecks: { of: () => undefined } },
     drainOf: () => undefined,
+    pendingWithdrawal: () => undefined,
     wasSent: () => false,
     volumes: leader.syncVolumes.reboots,
   });

@@ -1,0 +1,126 @@
+// Runs the script of dns-records.service against a name server, with TLS servers in place of the proxies.
+import "../../features.ts";
+import { execFile } from "node:child_process";
+import { randomInt } from "node:crypto";
+import { once } from "node:events";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { createServer } from "node:tls";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { splitWords } from "../../../src/core/unit/values.ts";
+import { findTemplate } from "../../../src/template/find.ts";
+import { renderTemplate } from "../../../src/template/render.ts";
+import { shellScript } from "../../../src/util/shell-script.ts";
+import { missing, skipFileIf } from "../../needs.ts";
+import { cleanUp, cleanups, temporaryDirectory } from "../../template/caddy.ts";
+import { startNameServer, ZONE } from "../../tools/rig/name-server.ts";
+import { waitUntil } from "../../tools/rig/process.ts";
+import { startServer } from "../../tools/rig/server.ts";
+import { DAY_MS, pemFor } from "./pem.ts";
+
+skipFileIf(missing("/usr/sbin/knotd", "nsupdate", "openssl"));
+test.after.each(cleanUp);
+
+const template = await findTemplate("dns-records.service");
+const program = ["-c", shellScript("features/proxy/scripts/dns-records.sh"), "dns-records"];
+const www = `www.${ZONE}`;
+const network = `127.${randomInt(1, 255)}.${randomInt(255)}`;
+const [server, a, b, c] = [1, 11, 12, 13].map((number) => `${network}.${number}`);
+
+async function serveCertificate(host, fromMs = undefined) {
+  const pem = await pemFor([www], fromMs);
+  const proxy = createServer({ key: pem, cert: pem }, (socket) =>
+    socket.on("error", () => socket.destroy()).end(),
+  );
+  await once(proxy.listen(18443, host), "listening");
+  cleanups.push(() => proxy.close());
+}
+
+async function openUpdater(settings = {}) {
+  const directory = temporaryDirectory();
+  const files = `${directory}/files`;
+  mkdirSync(files);
+  const dns = await startNameServer(files, server, 15353);
+  cleanups.push(dns.stop);
+  const { text } = renderTemplate(template, { hosts: [www], server, port: 15353, ...settings });
+  const assignments = text
+    .replaceAll("%t/flotilla-files/%n", files)
+    .match(/(?<=^Environment=).*/gm)
+    .flatMap((line) => splitWords(line, "drop"));
+  const env = {
+    PATH: process.env["PATH"],
+    RUNTIME_DIRECTORY: directory,
+    ...Object.fromEntries(assignments.map((assignment) => assignment.split(/=(.*)/))),
+  };
+  return {
+    dns,
+    files,
+    isHealthy: () => existsSync(`${directory}/succeeded`),
+    watch: () => cleanups.push(startServer("/bin/bash", [...program, "watch"], env).stop),
+    /** Returns the records afterwards, or the error output of a failure. */
+    reload: (...hosts) => {
+      writeFileSync(`${files}.upstreams`, `PROXIES="${hosts.map((host) => `${host}:18443`).join(" ")}"\n`);
+      return new Promise((resolve) =>
+        execFile("bash", ["--norc", ...program, "update"], { env }, (error, _, stderr) =>
+          resolve(error ? stderr : dns.addressesOf(www)),
+        ),
+      );
+    },
+  };
+}
+
+test("the records list the proxies with a valid certificate, or else all, and are never empty", async () => {
+  const { reload } = await openUpdater();
+  assert.equal(await reload(a, b, c), [a, b, c]);
+  await serveCertificate(a);
+  await serveCertificate(b);
+  await serveCertificate(c, Date.now() - 100 * DAY_MS);
+  assert.equal(await reload(a, b, c), [a, b]);
+  assert.equal(await reload(b, c), [b]);
+  assert.equal(await reload(), [b]);
+});
+
+test("public addresses of both families replace those of the cluster", async () => {
+  const { reload, dns } = await openUpdater({
+    addresses: [`${a}=192.0.2.1`, `${a}=2001:db8::1`, `${b}=192.0.2.2`],
+  });
+  assert.equal(await reload(a, b, c), ["192.0.2.1", "192.0.2.2", "2001:db8::1"]);
+  assert.equal(await reload(b, c), ["192.0.2.2"]);
+  assert.match(await reload(c), "add its machine to the parameter addresses");
+  assert.equal(await dns.addressesOf(www), ["192.0.2.2"]);
+});
+
+test("an alias is reported, and does not hold back the other hosts", async () => {
+  const { reload, dns, isHealthy } = await openUpdater({ hosts: [`alias.${ZONE}`, www] });
+  dns.update(`add alias.${ZONE} 1 CNAME ${www}`);
+  assert.match(await reload(a), `could not update the records of alias.${ZONE}`);
+  assert.equal([await dns.addressesOf(www), isHealthy()], [[a], false]);
+});
+
+test("the owner's script is retried until it succeeds, and is not called again for the same list", async () => {
+  const { reload, files, watch, isHealthy } = await openUpdater({ server: "", script: "provider" });
+  writeFileSync(
+    `${files}/provider`,
+    '#!/usr/bin/env bash\necho "$TTL $*" >>"$0.log"\n[[ $(wc -l <"$0.log") = 3 ]]\n',
+  );
+  assert.match(await reload(a, b), "exit status 1");
+  watch();
+  await waitUntil(60_000, "the update succeeds", isHealthy);
+  await reload(a, b);
+  assert.is(readFileSync(`${files}/provider.log`, "utf8"), `30 ${www} ${a} ${b}\n`.repeat(3));
+});
+
+test("invalid settings are refused", () => {
+  for (const [settings, message] of [
+    [{ server: "" }, /either server or script/],
+    [{ script: "provider" }, /either server or script/],
+    [{ hosts: [] }, /hosts is empty/],
+    [{ hosts: [`https://${www}`] }, /is not a host name/],
+    [{ addresses: ["192.0.2.1"] }, /is not a pair/],
+    [{ addresses: ["m1=192.0.2"] }, /is not a pair/],
+    [{ ttl_s: 86_400 }, /UpstreamTTL=86400/],
+  ])
+    assert.throws(() => renderTemplate(template, { hosts: [www], server, ...settings }), message);
+});
+
+test.run();
