@@ -188,7 +188,7 @@ const listed = z
 const failoverDelayMs = z
   .union([z.string(), z.number()])
   .transform((value) => (parseFailoverDelay(String(value)) ?? -1) * 1000)
-  .refine((ms) => ms >= 0, 'must be a time of at most 1h, such as "30s"');
+  .refine((ms) => ms >= 0, 'must be a time of at most 1h, such as "30s", or "infinity"');
 
 const poolInterval = z
   .union([z.string(), z.number()])

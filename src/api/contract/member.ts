@@ -8,7 +8,7 @@ export const removalQuery = z.object({
 const failoverDelayMs = z
   .int()
   .optional()
-  .describe("the default of FailoverDelay=, a whole number of seconds");
+  .describe("the default of FailoverDelay=, a whole number of seconds; 9999999999000 means infinity");
 export const leaseRequest = z.strictObject({
   ttlMs: z.int().optional(),
   graceMs: z.int().optional(),

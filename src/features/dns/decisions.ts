@@ -254,7 +254,8 @@ function locate(leader: Leader, unit: string): Location {
   const statusOn = ({ id }: MachineRecord) => servingStatusOn(now, unit, id, leader.healthChecks.direct);
   const isUnchecked = machines.some((machine) => statusOn(machine).code === "first-check");
   const isUp = (machine: MachineRecord) => {
-    if (isUnobserved(leader, machine)) return unattendedServiceMs(state, catalog.get(unit), machine) > 0;
+    if (isUnobserved(leader, machine) || (machine.status === "lost" && isNeverFenced(state, unit)))
+      return unattendedServiceMs(state, catalog.get(unit), machine) > 0;
     return statusOn(machine).state === "ready";
   };
   const placesOf = (isWithdrawn: boolean): Place[] =>

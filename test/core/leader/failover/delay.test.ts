@@ -134,6 +134,16 @@ test("the name of a delayed unit resolves while its machine is suspect, and with
   assert.equal([alone("db", 26_000), alone("db", 29_000)], ["found", "unknown"]);
 });
 
+test("a unit with an endless delay keeps its name although its machine is lost", async () => {
+  const { start, cutOff, pass, leader, replica } = await leading("m1");
+  const directory = createDirectory(replica);
+  await start({ "db.service": service("Exclusive=yes", "FailoverDelay=infinity") });
+  cutOff("m1");
+  await pass(20_000);
+  assert.is(replica.state.machines.get("m1").status, "lost");
+  assert.is(lookUp(leader, directory, new Map(), "db").places.length, 1);
+});
+
 test("without quorum, stateless services and machines keep their last addresses", async () => {
   const { start, replica, requests } = await leading("m1", "m2");
   const directory = createDirectory(replica);
