@@ -168,10 +168,16 @@ function destroy(ctx: ApplyContext, command: Destroy): Answer {
   return done();
 }
 
+/** False if the operator has confirmed that the machine is dead, and it has not returned since. */
+export function mayRunGlobals(state: ClusterState, id: string): boolean {
+  const { status, suspected } = state.machines.get(id) ?? {};
+  return !(supports(state, "globals-of-dead-machines") && status === "lost" && suspected?.isDead);
+}
+
 function noteUnfencedGlobals(ctx: ApplyContext, units: readonly string[]): void {
   for (const hooks of hooksOf("state")) hooks.noLongerGlobal?.(ctx, units);
   for (const machine of ctx.state.machines.keys())
-    for (const unit of units) noteUnfencedCopy(ctx, machine, unit);
+    if (mayRunGlobals(ctx.state, machine)) for (const unit of units) noteUnfencedCopy(ctx, machine, unit);
 }
 
 /** The desired states in fleet's order. Each implies those before it. */

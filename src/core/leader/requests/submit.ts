@@ -22,6 +22,7 @@ import {
   refuseTakenClaims,
   warningsOfClaims,
 } from "./checks.ts";
+import { refuseUnplaceableExclusive } from "./exclusivity.ts";
 import { changesInPlace, type GivenUnit, isChange, mapInTurns, readGiven, TURN_UNITS } from "./given-unit.ts";
 import type { Preparation, Stage, Submission, UnitWarning } from "./hooks.ts";
 
@@ -72,6 +73,7 @@ export async function submitUnits(
   // Without `replace`, a known unit keeps its definition.
   const resulting = units.map((unit) => (replace ? unit : (view.catalog.get(unit.name) ?? unit)));
   refuseTakenClaims(view, resulting, desired);
+  if ((desired ?? "launched") === "launched") refuseUnplaceableExclusive(leader, resulting);
   const outcomes = await agree(submitCommand({ ...submission, units }), units);
   const asked = new Set(namesOf(wanted));
   const own = (outcomes as Omit<Submitted, "warnings">[]).filter(({ name }) => asked.has(name));
