@@ -94,6 +94,7 @@ export const order: Order = {
     "outages",
     "firewalls",
     "publishedPorts",
+    "sites",
     "applies",
     "repairs",
     "pools",

@@ -14,7 +14,7 @@ import { poolProblem } from "../../features/datasets/routes/pool.ts";
 import { syncVolumeProblems } from "../../features/datasets/routes/volume-problems.ts";
 import { walArchiveProblems } from "../../features/datasets/routes/wal-archives.ts";
 import { escapeProblems } from "../../features/escapes/routes.ts";
-import { proxyProblems } from "../../features/proxy/routes/problems.ts";
+import { proxyProblems, siteProblems } from "../../features/proxy/routes/problems.ts";
 import { replicationProblems } from "../../features/replica-sets/decisions/problems.ts";
 import type { VolumeView } from "../../features/volumes/routes/contract.ts";
 import { certificateProblem } from "./expiry.ts";
@@ -287,6 +287,7 @@ export function findProblems(cluster: ClusterView, nowMs: number = Date.now()): 
     ...cluster.units.flatMap((unit) => reachabilityProblem(unit) ?? []),
     ...cluster.units.flatMap((unit) => failoverProblem(unit) ?? []),
     ...cluster.units.flatMap((unit) => [...proxyProblems(unit, nowMs)]),
+    ...siteProblems(cluster.units),
     ...volumes.flatMap((volume) => volumeProblem(volume) ?? []),
   ]
     .map(inUsersTerms)

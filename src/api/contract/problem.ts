@@ -47,6 +47,7 @@ export const problemKinds = {
   "proxy-outdated": "critical",
   "certificate-expired": "critical",
   "certificate-expiring": "warning",
+  "site-failing": "warning",
   "data-unprotected": "warning",
   "failover-blocked": "warning",
   "process-escaped": "critical",
@@ -71,6 +72,7 @@ export interface Problem {
   readonly unit?: string | undefined;
   readonly machine?: MachineRef | undefined;
   readonly member?: string | undefined;
+  readonly site?: string | undefined;
   /** Printed after the name of the unit, if there is one, so that units with the same problem can share a line. */
   readonly summary: string;
   readonly detail?: string | undefined;
@@ -86,9 +88,9 @@ export const problem = (kind: ProblemKind, summary: string, more: Partial<Proble
 
 export const needsAttention = ({ severity }: Problem): boolean => severity !== "info";
 
-/** A blocked failover is a forecast, for which `ready` fails. The health of the cluster is about the present. */
+/** A blocked failover is a forecast, for which `ready` fails. A site also depends on DNS and a CA. */
 export const affectsHealth = (found: Problem): boolean =>
-  needsAttention(found) && found.kind !== "failover-blocked";
+  needsAttention(found) && found.kind !== "failover-blocked" && found.kind !== "site-failing";
 
 export const describeProblem = ({ unit, summary, detail }: Problem): string =>
   `${unit === undefined ? "" : `${unit} `}${summary}${detail ? `: ${detail}` : ""}`;
@@ -97,5 +99,5 @@ export const describeProblem = ({ unit, summary, detail }: Problem): string =>
 export const callMachine = ({ id, address, name }: MachineRef): string => name || address || id.slice(0, 8);
 
 /** Together with its kind, the subject identifies a problem over time. */
-export const subjectOf = ({ unit, member, machine }: Problem): string =>
-  unit ?? member ?? (machine ? callMachine(machine) : "cluster");
+export const subjectOf = ({ unit, member, site, machine }: Problem): string =>
+  unit ?? member ?? site ?? (machine ? callMachine(machine) : "cluster");

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { attachmentBytesMax, attachmentsMax } from "../../core/unit/attachment.ts";
 import { backupView } from "../../features/datasets/routes/backup-view.ts";
 import { volumeStatus } from "../../features/datasets/routes/volume-status.ts";
-import { proxyView } from "../../features/proxy/routes/contract.ts";
+import { proxyView, siteFaults } from "../../features/proxy/routes/contract.ts";
 import { replicationView } from "../../features/replica-sets/routes/contract.ts";
 import {
   acceptDataLoss,
@@ -341,6 +341,7 @@ export const unitView = z.strictObject({
     .describe("the unit's template, if its instances are interchangeable and run on separate machines"),
   replication: replicationView.optional(),
   proxy: proxyView.optional(),
+  siteFaults: siteFaults.optional(),
   failoverObstacle: z
     .string()
     .optional()

@@ -8,6 +8,7 @@ import { startOn } from "../../core/leader/decisions/status.ts";
 import { isDelivery } from "../../core/leader/hooks.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import type { Outlook } from "../../core/leader/recovery.ts";
+import { awaitsStops } from "../../core/leader/requests/exclusivity.ts";
 import { awaitedBy } from "../../core/leader/start-order.ts";
 import { isEndless } from "../../core/lease/bound.ts";
 import { closureOf } from "../../core/schedule/catalog.ts";
@@ -226,6 +227,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
     endpoints: endpointsOf(leader.view, name),
     replication: replicationOf(leader, name),
     proxy: proxyOf(leader, name),
+    siteFaults: leader.sites.faultsOf(name),
     failoverObstacle: placement && obstacle?.isLasting ? obstacle.message : undefined,
     portWarning: leader.publishedPorts.warningOf(name) ?? leader.healthChecks.warningOf(name),
     syncVolume: leader.syncVolumes.statusOf(name),
@@ -434,6 +436,7 @@ function pendingFor(
   if (moving && movingTo(view, name) !== undefined) return moving;
   const inspection = placer.refusals(name).find(({ constraint }) => constraint === storageConstraint);
   if (inspection) return inspection.message;
+  if (awaitsStops(leader, name)) return "stop on its former machines";
   const home = placement && controllers.get(placement.machine);
   if (!placement || !home) return null;
   const awaited = placement.exclusive ? awaitedMachines(view.state).length : 0;

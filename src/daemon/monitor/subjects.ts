@@ -174,6 +174,8 @@ export function subjectsOf(
       );
     },
     isKnownGood: (name, topic) => {
+      if (topic === "site-failing")
+        return !units.some(({ siteFaults }) => siteFaults?.some(({ origin }) => origin === name));
       // A new leader reports an obstacle only once it has seen it last.
       if (topic === "failover-blocked")
         return unitsOf(name).every((unit) => failoverObstacles?.has(unit.name) === false);

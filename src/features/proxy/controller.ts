@@ -9,6 +9,7 @@ import { wantedOn } from "../../core/reconcile/wanted.ts";
 import { definitionOn } from "../../core/schedule/view.ts";
 import { hasCode } from "../../util/error.ts";
 import { DRAIN_MS } from "../rollouts/decisions/hooks.ts";
+import { createSiteChecks } from "./controller/sites.ts";
 import {
   describeUpstreams,
   droppedUnits,
@@ -199,7 +200,10 @@ function createUpstreams(leader: Leader): Upstreams {
 }
 
 export const hooks: ControllerHooks = {
-  controllers: [{ name: "upstreams", watches: ["units", "machines"], create: createUpstreams }],
+  controllers: [
+    { name: "upstreams", watches: ["units", "machines"], create: createUpstreams },
+    { name: "sites", watches: ["units", "machines"], create: createSiteChecks },
+  ],
   awaitedDelivery: ({ upstreams }, step, unit, machine) =>
     (step === "start" ? upstreams.isAwaited : upstreams.isDraining)(unit, machine) ? delivery : undefined,
 };

@@ -25,6 +25,7 @@ import {
   urlOf,
   withoutOutdatedTemplates,
 } from "./options.ts";
+import { warnOfExposure } from "./requests/exposure.ts";
 
 declare module "../../core/leader/requests/given-unit.ts" {
   interface GivenUnit {
@@ -269,8 +270,7 @@ function warningsOfUpstreams({ state, catalog }: View, { flotilla }: Unit): Unit
 function warningsOfRoutes(view: View, { flotilla }: Unit): UnitWarning[] {
   if (flotilla.routes.length === 0 || storedUnits(view).some((unit) => unit.flotilla.proxy?.isShared))
     return [];
-  const message =
-    "no proxy serves Route= yet; render the template caddy.service with this version of flotillactl, and apply it";
+  const message = "no proxy serves Route= yet; docs/guides/ingress.md shows how to start one";
   return [{ line: 1, message }];
 }
 
@@ -309,6 +309,7 @@ function warningsOfRateLimits(view: View, unit: Unit): UnitWarning[] {
 }
 
 export const hooks: RequestHooks = {
+  prepare: warnOfExposure,
   checkSubmission: {
     expanded: ({ leader, given, units }) => {
       const predecessors = new Set(given.flatMap(({ routesOf = [] }) => routesOf));

@@ -6,6 +6,7 @@ import type { Connection } from "../../core/machine/ssh/ssh.ts";
 import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
 import type { Attachment } from "../../core/unit/attachment.ts";
 import { scriptVersion, shellScript } from "../../util/shell-script.ts";
+import { siteOperations } from "./scripts/sites.ts";
 
 /** Writes a proxy's environment file, and reloads the proxy if it runs with another. `authority` is the shared CA. Rejects with "reload-failed". */
 async function setUpstreams(
@@ -28,7 +29,10 @@ async function setUpstreams(
   });
 }
 
-const operations = (bind: BindOperation) => ({ setUpstreams: bind(setUpstreams, 1) });
+const operations = (bind: BindOperation) => ({
+  ...siteOperations(bind),
+  setUpstreams: bind(setUpstreams, 1),
+});
 
 declare module "../../core/machine/link.ts" {
   interface MachineOperations extends ReturnType<typeof operations> {}

@@ -227,6 +227,7 @@ function viewLoss(
         : {}),
       startMs: startOf(group),
     })),
+    visitors: leading.leader.sites.describeVisitors(machine.id),
     stops: isLeaderless ? exclusiveElsewhere(leading.leader.view.state, machine.id) : [],
   };
 }
@@ -440,6 +441,7 @@ const problemView = z.strictObject({
   unit: unitName.optional(),
   machine: machineRef.optional(),
   member: z.string().optional(),
+  site: z.string().optional(),
   summary: z.string().describe("the problem, phrased to follow the unit name if there is a unit"),
   detail: z.string().optional(),
   since: instant.optional(),
@@ -469,6 +471,10 @@ export const readyAnswer = z.strictObject({
           "the votes that would remain without this machine's member, and the votes needed for quorum; null if the machine has no member",
         ),
       groups: z.array(groupLoss),
+      visitors: z
+        .array(z.string())
+        .optional()
+        .describe("the effect on visitors, for each proxy on the machine"),
       stops: z
         .array(unitName)
         .describe("exclusive units on other machines that would stop because quorum would be lost"),

@@ -176,6 +176,8 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     flushReplica: (path) => act(`flush ${path}`, () => {}),
     setReplicaAside: (path) => act(`set aside ${path}`, () => {}),
     findEscapes: async () => [],
+    tryHandshake: async () => ({ validFromMs: 0, validToMs: Date.UTC(3000, 0) }),
+    readExposure: async () => ({ publicAddresses: [], isNetworkPrivate: false }),
     readAccountIds: async () => [],
     measureData: async () => "",
     listData: async () => [],

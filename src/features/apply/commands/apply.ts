@@ -127,7 +127,7 @@ async function applySurvey(
   if (found.isProject)
     printLines(
       await describeEndpoints(
-        session.client,
+        session,
         units.map(({ unit }) => unit),
       ),
     );

@@ -1,6 +1,7 @@
-import type { Client } from "../../../api/client/client.ts";
 import { isLaunched } from "../../../api/contract/health.ts";
-import { tell } from "../../../cli/output/terminal.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
+import { showProgress, tell } from "../../../cli/output/terminal.ts";
+import type { Session } from "../../../cli/session.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { firewallSettings } from "../../containers/decisions/published-ports.ts";
 import { projectsAmong } from "../../containers/options/compose.ts";
@@ -16,17 +17,46 @@ export function tellPublicPorts(units: readonly Unit[]): void {
   );
 }
 
-/** One line for each service of a Compose project that has routes or published ports. */
-export async function describeEndpoints(client: Client, all: readonly Unit[]): Promise<string[]> {
+/** By then the leader has the reason why a first certificate is missing. */
+const HANDSHAKES_MS = 45_000;
+
+async function afterHandshakes({ client, clock }: Session, names: string[]): Promise<readonly UnitView[]> {
+  const deadlineMs = clock.now() + HANDSHAKES_MS;
+  let answer = await client.units({ names });
+  for (;;) {
+    const pending = answer.units
+      .flatMap(({ siteFaults = [] }) => siteFaults)
+      .find(({ state }) => state === "pending");
+    if (!pending || clock.now() >= deadlineMs) break;
+    showProgress(`waiting for ${pending.origin}: ${pending.reason}`);
+    answer = await client.units({ names, after: answer.revision, waitSeconds: 2 });
+  }
+  showProgress(undefined);
+  return answer.units;
+}
+
+/** One line for each service of a Compose project that has routes or published ports. A route that does not work gets a warning instead. */
+export async function describeEndpoints(session: Session, all: readonly Unit[]): Promise<string[]> {
   const published = all.filter(({ compose, flotilla }) => compose && flotilla.ports.length > 0);
   if (published.length === 0) return [];
-  const views = (await client.units({ names: published.map(({ name }) => name) })).units.filter(isLaunched);
+  const views = (
+    await afterHandshakes(
+      session,
+      published.map(({ name }) => name),
+    )
+  ).filter(isLaunched);
+  const faults = views
+    .flatMap(({ siteFaults = [] }) => siteFaults)
+    .filter(({ state }) => state !== "expiring");
+  for (const line of new Set(faults.map(({ origin, reason }) => `${origin} does not work yet: ${reason}`)))
+    tell(`Warning: ${line}`);
+  const works = (url: string): boolean => !faults.some(({ origin }) => `${url}/`.startsWith(`${origin}/`));
   return projectsAmong(views.filter(({ machine }) => machine)).flatMap(({ name, services, units }) =>
     services.flatMap((service) => {
       const endpoints = new Set(
         units
           .filter(({ compose }) => compose?.service === service)
-          .flatMap(({ endpoints = [] }) => endpoints),
+          .flatMap(({ endpoints = [] }) => endpoints.filter(works)),
       );
       return endpoints.size === 0
         ? []

@@ -1,6 +1,17 @@
 import { z } from "zod";
 import { instant, machineRef } from "../../../api/contract/common.ts";
 
+export const siteFaults = z
+  .array(
+    z.strictObject({
+      origin: z.string().describe("such as https://www.example.org"),
+      state: z.enum(["failing", "expiring", "pending"]).describe("`pending`: not known to work yet"),
+      reason: z.string(),
+    }),
+  )
+  .describe("the unit's routed names that lack a proxy, or a valid certificate on one of the proxies");
+export type SiteFault = z.infer<typeof siteFaults>[number];
+
 export const proxyView = z
   .strictObject({
     outdatedOn: z

@@ -1,9 +1,17 @@
 import { callMachine, type Problem, problem } from "../../../api/contract/problem.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
+import { isExpiring } from "../decisions/expiry.ts";
 
-const WARNING_MS = 30 * 86_400_000;
-/** Short-lived certificates are usually renewed when a third of their lifetime is left. */
-const WARNING_FRACTION = 1 / 4;
+/** One for each name, even if several units share it. */
+export function siteProblems(units: readonly UnitView[]): Problem[] {
+  const found = new Map<string, Problem>();
+  for (const { siteFaults = [] } of units)
+    for (const { origin: site, state, reason: detail } of siteFaults) {
+      const summary = `${site} ${state === "failing" ? "fails" : "will soon fail"} for visitors`;
+      if (state !== "pending") found.set(site, problem("site-failing", summary, { site, detail }));
+    }
+  return [...found.values()];
+}
 
 export function* proxyProblems({ name: unit, proxy }: UnitView, nowMs: number): Generator<Problem> {
   if (!proxy) return;
@@ -19,9 +27,8 @@ export function* proxyProblems({ name: unit, proxy }: UnitView, nowMs: number): 
   if (!proxy.certificate) return;
   const { file, validFrom, validTo } = proxy.certificate;
   const leftMs = Date.parse(validTo) - nowMs;
-  const lifetimeMs = Date.parse(validTo) - Date.parse(validFrom);
   const [date, more] = [validTo.slice(0, 10), { unit, detail: `replace ${file} and apply the unit again` }];
   if (leftMs <= 0) yield problem("certificate-expired", `has a certificate that expired on ${date}`, more);
-  else if (leftMs < Math.min(WARNING_MS, lifetimeMs * WARNING_FRACTION))
+  else if (isExpiring(Date.parse(validFrom), Date.parse(validTo), nowMs))
     yield problem("certificate-expiring", `has a certificate that expires on ${date}`, more);
 }

@@ -131,6 +131,7 @@ export function describeReady(answer: ReadyAnswer, nowMs: number, isSelection = 
     lost.has(first) ? [name.includes(",") && !name.endsWith(")") ? `(${name})` : name] : [],
   );
   const empty = machines.filter((machine) => machine.groups.length === 0 && machine.stops.length === 0);
+  const idle = empty.filter(({ visitors }) => !visitors?.length);
   return [
     summarize(answer, groups.size, names, isSelection),
     ...otherProblems(answer).map(
@@ -152,20 +153,26 @@ export function describeReady(answer: ReadyAnswer, nowMs: number, isSelection = 
       ({ unit, problem }) =>
         `The ${snapshotOf(unit)} of ${unit} failed its last verification (${problem}); run flotillactl backup verify ${unit}`,
     ),
+    ...describeVisitors(machines),
     ...(silent.length > 0
       ? [`Could not check whether units can start on ${someOf(silent.map(shortName))}: no response`]
       : []),
     ...machines
       .filter((machine) => !empty.includes(machine))
       .flatMap((machine) => ["", ...describeLoss(machine)]),
-    ...(empty.length > 0
-      ? [
-          "",
-          `No service is affected by the loss of ${someOf(empty.map(({ machine }) => shortName(machine)))}`,
-        ]
+    ...(idle.length > 0
+      ? ["", `No service is affected by the loss of ${someOf(idle.map(({ machine }) => shortName(machine)))}`]
       : []),
   ];
 }
+
+const describeVisitors = (machines: readonly MachineLossView[]): string[] =>
+  [...new Set(machines.flatMap(({ visitors = [] }) => visitors))].map((effect) => {
+    const names = machines.flatMap(({ machine, visitors }) =>
+      visitors?.includes(effect) ? shortName(machine) : [],
+    );
+    return `If ${names.length > 1 ? "one of " : ""}${someOf(names)} fails, ${effect}`;
+  });
 
 /** The problems for which the report has no section of its own. */
 function otherProblems({ problems, waiting, failing }: ReadyAnswer): Problem[] {

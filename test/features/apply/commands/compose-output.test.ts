@@ -13,8 +13,12 @@ test("apply ends with the addresses of the project", async ({ write, run, cluste
   write(shop(`ports: ["8080:80", "192.0.2.9:53:53/udp"], x-flotilla: { routes: [shop.example.org] }`));
   const output = await run(0, "apply shop");
   const { address } = cluster.replica.state.machines.get(cluster.home("shop.service"));
+  assert.match(output, "Warning: https://shop.example.org does not work yet: no proxy");
+  assert.match(output, `publishes web at ${address}:8080`);
+  write({ "proxy/flotilla.toml": '[[render]]\ntemplate = "caddy.service"\n' });
+  await run(0, "apply proxy");
   assert.match(
-    output,
+    await run(0, "apply shop"),
     `Project shop publishes web at https://shop.example.org, ${address}:8080, 192.0.2.9:53/udp\n`,
   );
   assert.match(output, "shop-db.service: will be launched");

@@ -1,0 +1,100 @@
+import { once } from "node:events";
+import { createServer } from "node:tls";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { type Client, createClient } from "../../../src/api/client/client.ts";
+import { askForStatus } from "../../../src/cli/commands/cluster.ts";
+import { tryHandshake } from "../../../src/features/proxy/scripts/sites.ts";
+import { describeReady } from "../../../src/features/readiness/commands/ready.ts";
+import { systemClock } from "../../../src/util/clock.ts";
+import { type ServedCluster, served } from "../../api/served.ts";
+import { DAY_MS, pemFor } from "./pem.ts";
+
+const plain = "[Service]\nExecStart=/bin/app\n[X-Flotilla]\n";
+const proxy = { "ingress.service": `${plain}Proxy=shared\nPort=https:443\n[X-Fleet]\nGlobal=yes\n` };
+const routed = (route, port = 8000) => `${plain}Port=http:${port}\nRoute=${route}\n`;
+
+let cluster: ServedCluster;
+let client: Client;
+test.before.each(async () => {
+  cluster = await served(["m1", "m2", "m3"]);
+  client = createClient({ endpoint: { kind: "unix", path: cluster.socket }, clock: systemClock });
+});
+test.after.each(() => cluster.end());
+
+async function problemsAfter(ms) {
+  await cluster.pass(ms);
+  const { problems, isHealthy } = await askForStatus(client);
+  assert.ok(isHealthy, problems.join());
+  return problems.join("\n");
+}
+
+test("a name has one warning while it lacks a proxy or a certificate, or nears expiry", async () => {
+  await cluster.start({ "a.service": routed("a.test"), "b.service": routed("a.test/b", 8001) });
+  assert.match(await problemsAfter(0), /^https:\/\/a.test fails for visitors: no proxy serves it.*$/);
+  const { link } = cluster.machines.m2;
+  const works = link.tryHandshake;
+  link.tryHandshake = async () => ({ error: "there is no certificate", isConnected: true });
+  link.readIssuanceLog = async () =>
+    '{"error":"[a.test] Obtain: no \\"A\\" record"}\n{"error":"[aa.test] other"}';
+  await cluster.start(proxy);
+  assert.is(await problemsAfter(10_000), "");
+  assert.is(
+    await problemsAfter(30_000),
+    'https://a.test fails for visitors: on 192.0.2.50, there is no certificate; Caddy: no "A" record',
+  );
+  link.tryHandshake = works;
+  assert.is(await problemsAfter(20_000), "");
+  const nowMs = cluster.clock.wall();
+  link.tryHandshake = async () => ({ validFromMs: nowMs - 80 * DAY_MS, validToMs: nowMs + 10 * DAY_MS });
+  assert.match(await problemsAfter(61_000), /will soon fail for visitors: .*expires on .*; Caddy: no/);
+});
+
+test("many names are checked less often", async () => {
+  let count = 0;
+  const { link } = cluster.machines.m1;
+  const works = link.tryHandshake;
+  link.tryHandshake = () => works(count++);
+  const hosts = Array.from({ length: 100 }, (_, index) => `h${index}.test`);
+  await cluster.start({ ...proxy, "a.service": routed(hosts.join(" ")) });
+  await cluster.pass(500_000);
+  assert.is(count, 200);
+});
+
+test("ready says what visitors get after the loss of a proxy's machine", async () => {
+  const report = async () =>
+    describeReady(await client.call("GET /v1/ready", { query: { look: false } }), 0).join("\n");
+  await cluster.start(proxy);
+  assert.match(await report(), /^If one of .* fails, visitors of ingress.service .* until you remove it/m);
+  assert.not.match(await report(), "No service is affected");
+  await cluster.start({ "dns.service": `${plain}Upstream=PROXIES=ingress.service\nUpstreamTTL=60\n` });
+  assert.match(await report(), "until dns.service has withdrawn it");
+});
+
+test("plain text and open ports on public addresses draw one warning each", async () => {
+  const warningsOf = async (name, text) => {
+    const { units } = await client.submit({ units: [{ name, text }], replace: true });
+    return units[0].warnings.map(({ message }) => message).join();
+  };
+  await cluster.start(proxy);
+  assert.is(await warningsOf("lan.service", routed("http://lan.test")), "");
+  cluster.machines.m1.link.readExposure = async () => ({ publicAddresses: ["192.0.2.49"] });
+  assert.match(await warningsOf("a.service", routed("a.test")), /plain text.*VPN.*port 8000 bypasses/);
+  assert.is(await warningsOf("a.service", routed("a.test www.a.test")), "");
+  assert.match(await warningsOf("b.service", routed("b.test")), /^port 8000 .* 192.0.2.49; restrict/);
+  assert.is(await warningsOf("c.service", `${routed("c.test")}[Service]\nIPAddressDeny=any\n`), "");
+});
+
+test("a handshake finds the certificate's dates, a wrong name and a closed port", async () => {
+  const pem = await pemFor(["a.test"], DAY_MS, 2);
+  const server = createServer({ key: pem, cert: pem }, (socket) => socket.on("error", () => {}).resume());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { port } = server.address();
+  const ask = (host) => tryHandshake({ clock: systemClock }, "127.0.0.1", { host, port });
+  const answers = await Promise.all([ask("a.test"), ask("b.test")]).finally(() => server.close());
+  assert.equal(answers[0], { validFromMs: DAY_MS, validToMs: 3 * DAY_MS });
+  assert.match(answers[1].error, "another name");
+  assert.match((await ask("a.test")).error, /cannot connect.*ECONNREFUSED/);
+});
+
+test.run();
