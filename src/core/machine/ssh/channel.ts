@@ -4,7 +4,7 @@ import { sleep } from "../../../util/clock.ts";
 import { FlotillaError, hasCode } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import { scaleTimeout, withDeadline } from "./lifetime.ts";
-import { asRoot, type LoginOutput, loginCommand, skipLoginOutput } from "./shell.ts";
+import { asRoot, type LoginOutput, loginCommand, pipeThroughSudo, skipLoginOutput } from "./shell.ts";
 import type { Connection } from "./ssh.ts";
 
 type Opened<T> = (error: Error | undefined, channel: T) => void;
@@ -25,7 +25,8 @@ export type CommandChannel = ClientChannel & { readonly login: LoginOutput };
 /** Starts a command; its channel carries stdin and stdout. Rejects with "channel-refused", "timeout" or the connection's end. */
 export async function openCommand(connection: Connection, argv: readonly string[]): Promise<CommandChannel> {
   const { at, client, clock } = connection;
-  const command = loginCommand(argv);
+  const piped = pipeThroughSudo(argv);
+  const command = loginCommand(piped.argv);
   const start = (opened: Opened<CommandChannel>) =>
     client.exec(command, (error, channel) =>
       // Not after an await: the first output may be in the same packet as the confirmation.
@@ -34,7 +35,9 @@ export async function openCommand(connection: Connection, argv: readonly string[
   const untilMs = clock.now() + scaleTimeout(turnLimitMs, connection);
   do {
     try {
-      return neverThrowing(await open(connection, "exec", start));
+      const channel = neverThrowing(await open(connection, "exec", start));
+      if (piped.input) channel.write(piped.input);
+      return channel;
     } catch (error) {
       if (!isFull(error)) throw error;
       await sleep(clock, turnTryMs);

@@ -34,8 +34,12 @@ const TURN_MS = 1_000;
 const REPLACE_MS = 1_000;
 /** Pause after a failure, because sshd blocks an address that fails too often. In milliseconds. */
 const RETRY_MS = 15_000;
-/** The age at which a login is replaced. It grows with the cluster, so that logins take about 1% of a core. */
-const renewalMs = (machines: number): number => Math.max(60_000, machines * 3_000);
+/**
+ * The age at which a login is replaced. It grows with the cluster, so that logins take about 1% of a core. With sudo, three members
+ * that logged in every minute would add over 6 MB a day to the machine's log.
+ */
+const renewalMs = ({ user }: Target, machines: number): number =>
+  Math.max(user === "root" ? 60_000 : 300_000, machines * 3_000);
 /** One failure may be a restart of sshd. */
 const FAILURES_REPORTED = 2;
 
@@ -94,7 +98,11 @@ export function createLogins(
       const connection = await budget.attempt(target, () => connect(options, pinnedHostKey(target)));
       if (entries.get(keyOf(target)) !== entry) return leave(connection);
       const former = entry.connection;
-      Object.assign(entry, { connection, dueMs: clock.now() + renewalMs(entries.size), failure: undefined });
+      Object.assign(entry, {
+        connection,
+        dueMs: clock.now() + renewalMs(target, entries.size),
+        failure: undefined,
+      });
       park(entry);
       leave(former);
       connection.life.onEnd(() => {

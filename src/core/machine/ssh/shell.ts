@@ -41,9 +41,31 @@ const escapeBytes = (text: string): string =>
     ? "\\n"
     : [...Buffer.from(text)].map((byte) => `\\0${byte.toString(8).padStart(3, "0")}`).join("");
 
+const encode = (argv: readonly string[]): string => commandLine(argv).replace(unportable, escapeBytes);
+
 /** The line for sshd that runs `argv` unchanged under sh, bash, zsh, fish and csh. exec also skips the shell's exit hooks. */
 export const loginCommand = (argv: readonly string[]): string =>
-  `exec /bin/sh -c '${launcher}' sh '${commandLine(argv).replace(unportable, escapeBytes)}'`;
+  `exec /bin/sh -c '${launcher}' sh '${encode(argv)}'`;
+
+/** A longer command contains a script. */
+const LOGGED_LENGTH_MAX = 160;
+
+/** `read` takes no byte beyond the line, and fails if the connection ends within it. */
+const pipedLauncher = 'read -r c && eval "exec $(printf %b "$c")"';
+
+/**
+ * sudo logs its arguments, and scripts would fill the machine's log. This moves a long command of `asRoot` into a line of `input`,
+ * which must precede the command's own input. The log keeps the script's name.
+ */
+export function pipeThroughSudo(argv: readonly string[]): {
+  readonly argv: readonly string[];
+  readonly input?: string;
+} {
+  const [program, option, ...command] = argv;
+  if (program !== "sudo" || option !== "-n" || command.join(" ").length <= LOGGED_LENGTH_MAX) return { argv };
+  const name = command.findLast((word) => /^flotilla-[a-z-]+$/.test(word)) ?? "flotilla";
+  return { argv: [program, option, "sh", "-c", pipedLauncher, name], input: `${encode(command)}\n` };
+}
 
 /** What the login did before the command. */
 export interface LoginOutput {

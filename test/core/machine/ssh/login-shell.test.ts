@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
@@ -6,7 +6,7 @@ import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { sessionScript } from "../../../../src/core/lease/session.ts";
-import { runCommand } from "../../../../src/core/machine/ssh/exec.ts";
+import { runAsRoot, runCommand } from "../../../../src/core/machine/ssh/exec.ts";
 import { prepareLogin } from "../../../../src/core/machine/ssh/logins.ts";
 import { skipLoginOutput } from "../../../../src/core/machine/ssh/shell.ts";
 import { systemClock } from "../../../../src/util/clock.ts";
@@ -31,6 +31,18 @@ function loginWith(startup, options = {}) {
   });
 }
 const noise = `echo Welcome; sh -c 'echo updates >&2'; printf 'no newline'`;
+
+test("sudo gets the name of a script, and the script gets its arguments and input", async () => {
+  program("sudo", 'shift; echo "$*" >~/sudo.log; exec "$@"');
+  const connection = { ...loginWith(noise), user: "ops" };
+  const words = ["", " a\\x2db\\c 'é' \n\n", sessionScript];
+  const argv = ["bash", "-c", 'printf "%s|" "$@"; cat; exit 7', "flotilla-test", ...words];
+  const { stdout, exitCode } = await runAsRoot(connection, argv, { stdin: "one\ntwo" });
+  assert.equal([stdout, exitCode], [`${words.join("|")}|one\ntwo`, 7]);
+  assert.match(readFileSync(`${home}/sudo.log`, "utf8"), /^.{1,60} flotilla-test\n$/);
+  await runAsRoot(connection, ["id", "-u"]);
+  assert.is(readFileSync(`${home}/sudo.log`, "utf8"), "id -u\n");
+});
 
 for (const shell of ["bash", "dash", "zsh", "fish", "tcsh"])
   testUnless(missing(shell))(

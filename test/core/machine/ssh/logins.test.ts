@@ -119,4 +119,14 @@ test("a machine that is up again gets its login without the delay of earlier fai
   }
 });
 
+test("a login with sudo, which logs more, is replaced less often", async () => {
+  const { pass, tries, logins: all } = logins();
+  all.keep([first, { ...second, user: "ops" }]);
+  await pass(330_000);
+  assert.equal(
+    targets.map(({ address }) => tries.filter((one) => one === address).length),
+    [6, 2],
+  );
+});
+
 test.run();
