@@ -223,7 +223,7 @@ async function checkMemberLogins(
 ): Promise<Record<"faults" | "warnings", MachineProblem[]>> {
   const { user } = machine;
   const session = await runCommand(connection, ["printenv", "SSH_CONNECTION"]);
-  const [operator = ""] = session.stdout.split(" ");
+  const [operator = "", , reachedAt] = session.stdout.split(" ");
   const sources = [operator, ...members.map(({ address }) => address)];
   const { stdout } = await runScript(connection, {
     shell: "sh",
@@ -237,6 +237,18 @@ async function checkMemberLogins(
   // Settings that reject the operator's working login are not those of the running sshd.
   const isEffective = operator !== "" && !ofOperator && valuesOf(common, "uncertain").length === 0;
   const found: Record<"faults" | "warnings", MachineProblem[]> = { faults: [], warnings: [] };
+  // The members may use another address than the operator, and a machine's own connections bypass Tailscale.
+  if (valuesOf(common, "server").includes("tailscaled")) {
+    const isSameWay =
+      (!machine.publicAddress && isIP(machine.address) === 0) || machine.address === reachedAt;
+    const isCertain =
+      members.some((member) => member !== machine) || valuesOf(common, "has-sshd").length === 0;
+    if (isSameWay)
+      found[isCertain ? "faults" : "warnings"].push({
+        message: `Tailscale SSH answers on port ${machine.port}, but other machines must log in to OpenSSH's sshd`,
+        hint: "authorize your key for sshd; then run `tailscale set --ssh=false` on the machine, or give sshd another port and use that",
+      });
+  }
   for (const [index, member] of members.entries()) {
     const setting = ofMembers[index];
     if (!setting) continue;

@@ -91,4 +91,38 @@ test("bootstrap refuses a machine that certainly excludes a member, and otherwis
   }
 });
 
+test("Tailscale SSH is refused where the members would reach it", async () => {
+  const bin = mkdtempSync(join(tmpdir(), "flotilla-"));
+  const programs = {
+    tailscaled: 'sh "$@"; exit',
+    systemctl: "true",
+    cat: 'case $1 in /etc/machine-id) printf %032d 1 ;; *) exec /bin/cat "$@" ;; esac',
+  };
+  const env = { PATH: `${bin}:${process.env.PATH}`, SSH_CONNECTION: "100.64.0.9 5000 100.64.0.1 22" };
+  const inspect = async (...addresses) => {
+    const machines = addresses.map((address) => ({
+      name: address,
+      address,
+      port: 22,
+      user: "root",
+      isMember: true,
+    }));
+    const report = createReport(() => {}, 0);
+    const login = { machine: machines[0], connection: localLogin({ env, shell: join(bin, "tailscaled") }) };
+    await inspectMachines({ file: { machines }, report, signal: new AbortController().signal }, [login]);
+    return ["failures", "warnings"].filter((kind) =>
+      /Tailscale SSH.*--ssh=false/.test(JSON.stringify(report[kind])),
+    );
+  };
+  try {
+    for (const [name, text] of Object.entries(programs))
+      writeFileSync(join(bin, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+    assert.equal(await inspect("100.64.0.1", "100.64.0.2"), ["failures"]);
+    assert.equal(await inspect("100.64.0.1"), ["warnings"]);
+    assert.equal(await inspect("192.0.2.1", "192.0.2.2"), []);
+  } finally {
+    rmSync(bin, { recursive: true });
+  }
+});
+
 test.run();

@@ -9,6 +9,13 @@ search '(AllowUsers|DenyUsers|AllowGroups|DenyGroups|PubkeyAuthentication|Authen
   sed -E 's/^([^:]*:[0-9]*):[[:space:]]*([A-Za-z]*).*/at-\2 \1/'
 # These conditions depend on more than the address of the client.
 [ -z "$(search 'Match.*[[:space:]](Host|LocalAddress|RDomain)[[:space:]=]')" ] || echo 'uncertain yes'
+# The lease session needs an sshd among its ancestors, which Tailscale SSH is not.
+pid=$$
+while [ "${pid:-0}" -gt 1 ] && read -r name <"/proc/$pid/comm"; do
+  case $name in sshd* | tailscaled) echo "server $name" && break ;; esac
+  pid=$(sed -n 's/^PPid:[[:space:]]*//p' "/proc/$pid/status")
+done
+! systemctl is-active --quiet ssh.service ssh.socket sshd.service sshd.socket || echo 'has-sshd yes'
 shift
 for login; do
   echo next
