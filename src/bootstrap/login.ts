@@ -1,30 +1,21 @@
-import { execFile, spawn, spawnSync } from "node:child_process";
-import { existsSync, rmSync, writeFileSync } from "node:fs";
+import { execFile, spawnSync } from "node:child_process";
+import { existsSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
-import { Duplex } from "node:stream";
 import { promisify } from "node:util";
-import ssh2, { Client } from "ssh2";
-import { probeMachine } from "../core/machine/probes/probe.ts";
-import { tailOf } from "../core/machine/ssh/channel.ts";
+import ssh2 from "ssh2";
 import { type HostKey, parseHostKey } from "../core/machine/ssh/host-key.ts";
-import { createLifetime, scaleTimeout } from "../core/machine/ssh/lifetime.ts";
 import {
   type Connection,
-  type ConnectOptions,
   connectSsh,
-  describeTarget,
   hostKeyPreference,
   type Identity,
   pinnedHostKey,
   rejectionHint,
-  silenceLimitMs,
   type Target,
 } from "../core/machine/ssh/ssh.ts";
 import { formatAddress } from "../core/raft/address.ts";
-import type { Clock } from "../util/clock.ts";
 import { FlotillaError, hasCode } from "../util/error.ts";
-import { makeSocketDirectory } from "../util/socket-directory.ts";
 import { defaultKeyFiles, defaultKeyPaths } from "../util/ssh-keys.ts";
 import { readPem } from "../util/text-file.ts";
 import { clientOf, readIssued } from "./authority.ts";
@@ -34,33 +25,18 @@ import { forEachMachine, type Run } from "./run.ts";
 // The operator's SSH logins to the machines: identities, certificates and host keys.
 
 /** The key files of the command line and of the cluster file. */
-type NamedKeys = Readonly<Record<"given" | "listed", string | undefined>>;
+export type NamedKeys = Readonly<Record<"given" | "listed", string | undefined>>;
 const namedPaths = ({ given, listed }: NamedKeys): string[] =>
   [given, listed].flatMap((file) => file?.replace(/^~(?=\/)/, homedir()) ?? []);
 
-/** Where the operator has SSH certificates. */
-export interface Certificates {
-  /** Keys with a KEY-cert.pub beside them. */
-  readonly keyFiles: readonly string[];
-  readonly isInAgent: boolean;
-}
-
-/** Looks for certificates in the places where `operatorIdentities` looks for keys; undefined if there are none. */
-export function operatorCertificates(keys: NamedKeys, env: NodeJS.ProcessEnv): Certificates | undefined {
-  const isOpen = keys.listed === undefined;
-  const keyFiles = [...namedPaths(keys), ...(isOpen ? defaultKeyPaths() : [])].filter((path) =>
-    existsSync(`${path}-cert.pub`),
-  );
-  const agent =
-    isOpen && env["SSH_AUTH_SOCK"]
-      ? spawnSync("ssh-add", ["-L"], { env, encoding: "utf8", timeout: 5_000 })
-      : undefined;
-  const isInAgent = /^\S+-cert\b/m.test(agent?.stdout ?? "");
-  return isInAgent || keyFiles.length > 0 ? { keyFiles, isInAgent } : undefined;
+/** Whether there is a certificate in the places where `operatorIdentities` looks for keys. */
+function hasCertificate(keys: NamedKeys): boolean {
+  if ([...namedPaths(keys), ...defaultKeyPaths()].some((path) => existsSync(`${path}-cert.pub`))) return true;
+  return /^\S+-cert\b/m.test(spawnSync("ssh-add", ["-L"], { encoding: "utf8", timeout: 5_000 }).stdout ?? "");
 }
 
 /**
- * The operator's SSH keys, in the order in which they are tried: the key of --ssh-identity-file, then the key of the cluster file
+ * The operator's SSH keys, in the order in which ssh2 tries them: the key of --ssh-identity-file, then the key of the cluster file
  * or, without one, the usual keys. Throws "identity-missing".
  */
 export function operatorIdentities(
@@ -111,110 +87,11 @@ function readIdentityFile(path: string): Extract<Identity, { kind: "key" }> {
   }
 }
 
-/** Whether the identity of a login is the key in this file, or may be its certificate. */
-export const isFromKeyFile = (identity: Login["identity"], path: string): boolean =>
-  identity
-    ? identity.kind === "key" && identity.privateKey === readPem(path)
-    : existsSync(`${path}-cert.pub`);
-
-// ssh2 cannot log in with a certificate, so this login runs the system's ssh. It supports only commands, which is all that
-// bootstrap needs.
-
-export interface CertificateLogin {
-  readonly target: Target;
-  readonly certificates: Certificates;
-  readonly proxyCommand: string | undefined;
-  readonly clock: Clock;
-  readonly signal: AbortSignal;
-  /** The timeout of the login, and of a silent connection. */
-  readonly silenceMs: number;
-}
-
-/** Logs in to a machine that shows the pinned host key. Rejects with "machine-ssh-failed". */
-async function logInByCertificate(login: CertificateLogin): Promise<Connection> {
-  const { target, clock, signal, silenceMs } = login;
-  const at = describeTarget(target);
-  const directory = makeSocketDirectory();
-  const knownHosts = join(directory, "known_hosts");
-  writeFileSync(knownHosts, `pinned ${target.hostKey}\n`);
-  const shared = ["-F", "/dev/null", "-T", "-S", join(directory, "s")];
-  // Detached, because steps that have begun must finish after Ctrl-C.
-  const ssh = (options: readonly string[], command: string) =>
-    spawn("ssh", [...shared, ...options, "--", target.address, command], { detached: true });
-  // cat ends with its input, so the login cannot outlive this process.
-  const master = ssh(masterOptions(login, knownHosts), "echo; exec cat");
-  const stderr = tailOf(master.stderr);
-  const life = createLifetime();
-  life.onEnd(() => {
-    master.kill();
-    rmSync(directory, { recursive: true, force: true });
-  });
-  const fail = (reason: string): void =>
-    life.end(
-      new FlotillaError("machine-ssh-failed", `login with your SSH certificate failed: ${reason}`, { at }),
-    );
-  master.on("error", ({ message }) => fail(message)).on("close", () => fail(stderr() || "disconnected"));
-  const abort = (): void => fail("interrupted");
-  signal.addEventListener("abort", abort);
-  const cancel = clock.after(silenceMs, () => fail(`timed out after ${silenceMs} ms`));
-  try {
-    await life.during(new Promise((resolve) => master.stdout.once("data", resolve)));
-  } finally {
-    cancel();
-    signal.removeEventListener("abort", abort);
-  }
-  const exec = (command: string, opened: (error: undefined, channel: Duplex) => void): void => {
-    // If the master is gone, ssh must not make a connection of its own without the pinned key.
-    const child = ssh(["-o", "ProxyCommand=false"], command);
-    child.on("error", ({ message }) => fail(message));
-    const channel = new Duplex({
-      autoDestroy: false,
-      emitClose: false,
-      read: () => {},
-      write: (chunk, _encoding, done) => child.stdin.write(chunk, done),
-      final: (done) => child.stdin.end(done),
-      destroy: (error, done) => {
-        child.kill();
-        done(error);
-      },
-    });
-    child.stdin.on("error", (error) => channel.emit("error", error));
-    child.stdout.on("data", (chunk) => channel.push(chunk));
-    child.on("close", (exitCode) => channel.emit("close", exitCode));
-    opened(undefined, Object.assign(channel, { stderr: child.stderr }));
-  };
-  const client = Object.assign(new Client(), { exec });
-  const limitSilence = (): never => {
-    throw new FlotillaError("internal", "the timeout of a certificate login cannot be changed", { at });
-  };
-  return { client, user: target.user, at, clock, life, limitSilence };
-}
-
-function masterOptions(
-  { target, certificates, proxyCommand, silenceMs }: CertificateLogin,
-  knownHosts: string,
-): string[] {
-  const settings = {
-    BatchMode: "yes",
-    PreferredAuthentications: "publickey",
-    IdentitiesOnly: certificates.isInAgent ? "no" : "yes",
-    StrictHostKeyChecking: "yes",
-    CheckHostIP: "no",
-    HostKeyAlias: "pinned",
-    HostKeyAlgorithms: hostKeyPreference(target.hostKey).join(","),
-    UserKnownHostsFile: `"${knownHosts}"`,
-    GlobalKnownHostsFile: "/dev/null",
-    ServerAliveInterval: Math.ceil(silenceMs / 4_000),
-    LogLevel: "ERROR",
-    ProxyCommand: proxyCommand ?? "none",
-    ...(certificates.keyFiles.length === 0 ? { IdentityFile: "none" } : {}),
-  };
-  return [
-    ...["-M", "-l", target.user, "-p", String(target.port)],
-    ...certificates.keyFiles.flatMap((file) => ["-i", file]),
-    ...Object.entries(settings).flatMap(([name, value]) => ["-o", `${name}=${value}`]),
-  ];
-}
+/** Whether a login used the key in this file. */
+export const isFromKeyFile = (
+  { identity, keyFile }: Pick<Login, "identity" | "keyFile">,
+  path: string,
+): boolean => (identity?.kind === "key" ? identity.privateKey === readPem(path) : keyFile === path);
 
 /** The key that the machine must show: from cluster.toml, from an earlier run, or from known_hosts. */
 const expectedHostKey = async (run: Run, machine: ListedMachine): Promise<string | undefined> =>
@@ -270,8 +147,10 @@ export interface Login {
   readonly machine: ListedMachine;
   readonly hostKey: string;
   readonly connection: Connection;
-  /** What the machine accepted; absent for a certificate. */
-  readonly identity?: Identity;
+  /** What the machine accepted from ssh2. */
+  readonly identity?: Identity | undefined;
+  /** What it accepted from the system's ssh. */
+  readonly keyFile?: string | undefined;
 }
 
 /**
@@ -282,6 +161,8 @@ export async function withLogins<Result>(
   run: Run,
   work: (logins: readonly Login[]) => Promise<Result>,
 ): Promise<Result> {
+  // ssh would skip a key that it cannot open.
+  for (const path of namedPaths(run.keys)) readIdentityFile(path);
   const opened: Connection[] = [];
   try {
     run.progress("checking the machines");
@@ -333,54 +214,93 @@ async function clusterHostKey(run: Run, { address, port }: ListedMachine): Promi
   return answer?.machines.find((one) => one.address === address && one.port === port)?.hostKey;
 }
 
-/** Tries the operator's certificates, and then the keys one after another. Without a host key in `target`, any key is accepted. */
-async function logIn(run: Run, target: Target): Promise<Omit<Login, "machine">> {
-  const { identities, certificates, jump, clock, signal, patienceMs } = run;
-  const optionsFor = async (identity: Identity): Promise<ConnectOptions> => {
-    const stream = await jump?.dial({ kind: "http", host: target.address, port: target.port });
-    return { target, identity, stream, clock, signal, patienceMs };
-  };
-  let refusal: unknown;
-  if (certificates) {
-    const hostKey = target.hostKey ?? (await probeMachine(await optionsFor(identities[0]))).hostKey;
-    const how = {
-      certificates,
-      proxyCommand: jump?.proxyCommand,
-      clock,
-      signal,
-      silenceMs: scaleTimeout(silenceLimitMs, run),
-    };
+/** One attempt with the system's ssh. */
+export interface SystemLogin {
+  readonly target: Target & Pick<ListedMachine, "sshHost">;
+  /** If there are any, the agent's other keys are not offered: sshd allows only a few attempts. */
+  readonly keyFiles: readonly string[];
+  /** Whether ssh reads its configuration. */
+  readonly isConfigured: boolean;
+}
+
+function* systemLogins(keys: NamedKeys, target: SystemLogin["target"]): Generator<SystemLogin> {
+  const named = namedPaths(keys);
+  const choices = [...(named.length > 0 ? [named] : []), ...(keys.listed === undefined ? [[]] : [])];
+  for (const keyFiles of choices) yield { target, keyFiles, isConfigured: true };
+  // ssh2, which otherwise stands in for an unsuitable configuration, cannot use a certificate.
+  if (hasCertificate(keys)) for (const keyFiles of choices) yield { target, keyFiles, isConfigured: false };
+}
+
+/**
+ * Tries the system's ssh, and then ssh2. That serves a workstation without ssh, and logins that worked before 0.10.0 although ssh
+ * refuses them, such as with a key file that others can read. Without a host key in `target`, any key is accepted.
+ */
+async function logIn(run: Run, target: SystemLogin["target"]): Promise<Omit<Login, "machine">> {
+  let refusal: FlotillaError | undefined;
+  for (const attempt of systemLogins(run.keys, target)) {
     try {
-      const connection = await logInByCertificate({ ...how, target: { ...target, hostKey } });
-      return { hostKey, connection: { ...connection, patienceMs } };
+      return await run.logInWithSsh(run, attempt);
     } catch (error) {
-      refusal = error;
+      if (!(error instanceof FlotillaError)) throw error;
+      if (error.code === "ssh-missing") break;
+      if (error.code !== "machine-auth-failed" && error.code !== "machine-ssh-failed")
+        throw withHint(run, error, target);
+      refusal ??= error;
     }
   }
-  for (const identity of identities) {
+  try {
+    return await logInWithSsh2(run, target);
+  } catch (error) {
+    if (!(error instanceof FlotillaError)) throw error;
+    // ssh2 may have no way to a machine that ssh has reached.
+    const isRejected = refusal?.code === "machine-auth-failed" && error.code !== "identity-missing";
+    throw withHint(run, isRejected ? rejection(target, refusal) : error, target, refusal);
+  }
+}
+
+async function logInWithSsh2(run: Run, target: Target): Promise<Omit<Login, "machine">> {
+  const { keys, jump, clock, signal, patienceMs } = run;
+  let refusal: unknown;
+  for (const identity of operatorIdentities(keys, process.env)) {
     let hostKey = target.hostKey;
     const accept = (key: HostKey): FlotillaError | undefined => {
       hostKey ??= key.line;
       return pinnedHostKey({ ...target, hostKey })(key);
     };
     try {
-      const connection = await connectSsh(await optionsFor(identity), accept);
+      const stream = await jump?.dial({ kind: "http", host: target.address, port: target.port });
+      const connection = await connectSsh({ target, identity, stream, clock, signal, patienceMs }, accept);
       if (hostKey === undefined) throw new FlotillaError("internal", "the machine presented no host key");
       return { hostKey, connection, identity };
     } catch (error) {
-      if (!(error instanceof FlotillaError)) throw error;
-      if (error.code !== "machine-auth-failed" && error.code !== "identity-invalid")
-        throw withHint(run, error, target);
-      if (!certificates) refusal = error;
+      if (hasCode(error, "identity-invalid")) refusal = error;
+      else if (hasCode(error, "machine-auth-failed")) refusal ??= error;
+      else throw error;
     }
   }
-  throw new FlotillaError("machine-auth-failed", "the machine rejected all of your SSH keys", {
-    hint: `add your public key to the authorized_keys file of ${target.user} on the machine, or set identity under [ssh]; ${rejectionHint}`,
-    cause: refusal,
-  });
+  throw rejection(target, refusal);
 }
 
-function withHint({ file }: Run, error: FlotillaError, { address, port }: Target): FlotillaError {
+const rejection = ({ user }: Target, cause: unknown): FlotillaError =>
+  new FlotillaError("machine-auth-failed", "the machine rejected all of your SSH keys", {
+    hint: `add your public key to the authorized_keys file of ${user} on the machine, or set identity under [ssh]; ${rejectionHint}`,
+    cause,
+  });
+
+/** Whether the machine with this host key answers without a proxy. It is not logged in to. */
+export async function answersDirectly({ clock, signal }: Run, target: Target): Promise<boolean> {
+  const answered = new FlotillaError("closed", "the machine has answered");
+  const identity: Identity = { kind: "agent", socket: "/dev/null" };
+  const accept = (key: HostKey): FlotillaError => pinnedHostKey(target)(key) ?? answered;
+  return (await connectSsh({ target, identity, clock, signal }, accept).catch((error) => error)) === answered;
+}
+
+function withHint(
+  { file }: Run,
+  error: FlotillaError,
+  { address, port }: Target,
+  cause: unknown = error.cause,
+): FlotillaError {
   const { code, message, at } = error;
   const unreachable = file.jump
     ? `check that ${file.jump} reaches port ${port} of ${address}, and that its sshd allows TCP forwarding`
@@ -390,6 +310,5 @@ function withHint({ file }: Run, error: FlotillaError, { address, port }: Target
     "machine-unreachable": unreachable,
     "machine-silent": `${unreachable}; if the machine is slow, raise --ssh-timeout`,
   };
-  const hint = hints[code];
-  return hint === undefined ? error : new FlotillaError(code, message, { at, hint });
+  return new FlotillaError(code, message, { at, hint: hints[code] ?? error.hint, cause });
 }

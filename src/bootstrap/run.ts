@@ -1,12 +1,11 @@
 import type { Dial } from "../api/client/sender.ts";
 import type { Backup } from "../core/cluster/snapshot-file.ts";
 import { scaleTimeout } from "../core/machine/ssh/lifetime.ts";
-import type { Identity } from "../core/machine/ssh/ssh.ts";
 import { type Clock, sleep } from "../util/clock.ts";
 import { limitConcurrency } from "../util/concurrency.ts";
 import { describeError, FlotillaError, hasCode } from "../util/error.ts";
 import type { ClusterFile } from "./cluster-file.ts";
-import type { Certificates } from "./login.ts";
+import type { Login, NamedKeys, SystemLogin } from "./login.ts";
 import type { StateDirectory } from "./state-dir.ts";
 import type { Site } from "./survey.ts";
 import type { MachineProblem } from "./verdict.ts";
@@ -84,9 +83,8 @@ export interface Jump {
 export interface Run {
   readonly file: ClusterFile;
   readonly state: StateDirectory;
-  /** The operator's SSH keys, in the order in which they are tried. */
-  readonly identities: readonly [Identity, ...Identity[]];
-  readonly certificates: Certificates | undefined;
+  readonly keys: NamedKeys;
+  logInWithSsh(run: Run, login: SystemLogin): Promise<Omit<Login, "machine">>;
   /** Read before ~/.ssh/known_hosts. */
   readonly knownHostsFile: string | undefined;
   readonly jump: Jump | undefined;

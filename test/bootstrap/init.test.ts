@@ -100,7 +100,8 @@ testUnless(missing("ssh-keygen"))("a failed login names what the operator can ch
     const run: Partial<Run> = {
       file: parseClusterFile({ name: "a", machine, ssh: { jump: jump && "gate" } }, "cluster.toml"),
       state: openStateDirectory(newDirectory(), "a", true),
-      identities: [{ kind: "key", privateKey: readFileSync(join(server.home, ".ssh", key), "utf8") }],
+      keys: { given: undefined, listed: join(server.home, ".ssh", key) },
+      logInWithSsh: () => Promise.reject(new FlotillaError("ssh-missing", "cannot run ssh")),
       ...{ jump, report, clock: systemClock, signal: new AbortController().signal, progress: () => {} },
     };
     assert.is(await inspectForDraft(run as Run, composeApplication), undefined);

@@ -47,7 +47,7 @@ test("a login is completed from ~/.ssh/config, and what was typed wins", () => {
   const keys = ["gone", "work.pub", "work"].map((name) => `IdentityFile ~/${name}`);
   writeFileSync(join(home, ".ssh/config"), [...lines, ...keys, ""].join("\n"));
   const loginOf = (text) => configuredLogin(parseDestination(text), { sshTimeout: 10 });
-  const db = { host: "192.0.2.11", user: "ops", port: 2222, jump: "ops@gate", keyFile };
+  const db = { alias: "db", host: "192.0.2.11", user: "ops", port: 2222, jump: "ops@gate", keyFile };
   assert.equal(loginOf("db"), db);
   assert.equal(loginOf("me@db:22"), { ...db, user: "me", jump: "me@gate", port: 22 });
   assert.equal(loginOf("[2001:db8::1]"), {

@@ -12,12 +12,12 @@ import { chooseWitness, type PoolChoice } from "./pool.ts";
 // Decides what the first cluster file says about the machines, and writes its text.
 
 /** A machine as the operator named it and as it describes itself. */
-export interface FoundMachine extends Description {
+export interface FoundMachine extends Description, Pick<Login, "identity" | "keyFile"> {
   readonly host: string;
   readonly user: string;
   readonly port: number;
   readonly hostKey: string;
-  readonly identity: Login["identity"];
+  readonly sshHost?: string | undefined;
 }
 
 export interface DraftMachine extends FoundMachine {
@@ -150,6 +150,7 @@ export function formatClusterFile({
       ...setting("name", machine.name),
       ...setting("address", machine.address),
       ...setting("public_address", machine.host === machine.address ? undefined : machine.host),
+      ...setting("ssh_host", machine.sshHost),
       ...setting("user", machine.user === user ? undefined : machine.user),
       ...setting("port", machine.port === port ? undefined : machine.port),
       ...setting("packages", own.length === 0 ? undefined : own),

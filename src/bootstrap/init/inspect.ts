@@ -23,7 +23,7 @@ const loginHints = {
     "if the machine was reinstalled, remove its old key with ssh-keygen -R; otherwise another host may be impersonating it",
 };
 const unreachable =
-  "name each machine as [USER@]HOST[:PORT], and add --jump if this host reaches it only through another; ProxyCommand of ~/.ssh/config is not used";
+  "name each machine as [USER@]HOST[:PORT], and add --jump if this host reaches it only through another";
 const directHints = { ...loginHints, "machine-unreachable": unreachable, "machine-silent": unreachable };
 
 /**
@@ -34,18 +34,24 @@ export function inspectForDraft(given: Run, application: Application): Promise<I
   const run: Run = { ...given, hints: given.jump ? loginHints : directHints };
   const { report } = run;
   return withLogins(run, async (logins) => {
-    const found = await forEachMachine(run, logins, async ({ machine, hostKey, connection, identity }) => {
-      const description = await describeMachine(connection);
-      for (const warning of warningsOn(application, description)) report.warn(machine.name, warning);
-      return {
-        ...description,
-        host: machine.address,
-        user: machine.user,
-        port: machine.port,
-        hostKey,
-        identity,
-      };
-    });
+    const found = await forEachMachine(
+      run,
+      logins,
+      async ({ machine, hostKey, connection, identity, keyFile }) => {
+        const description = await describeMachine(connection);
+        for (const warning of warningsOn(application, description)) report.warn(machine.name, warning);
+        return {
+          ...description,
+          host: machine.address,
+          user: machine.user,
+          port: machine.port,
+          hostKey,
+          identity,
+          keyFile,
+          sshHost: machine.sshHost,
+        };
+      },
+    );
     if (report.failures.length > 0) return undefined;
     const drafted = draftMachines(found);
     // Whether sshd admits the members depends on their addresses.

@@ -7,6 +7,9 @@ import { type Destination, notStarted, ownDirectory, sshArguments } from "./syst
 
 export interface ConfiguredLogin extends Destination {
   readonly jump?: string | undefined;
+  /** The name that was given, if the configuration maps it to another. */
+  readonly alias?: string | undefined;
+  readonly proxyCommand?: string | undefined;
   /** The first private key that the configuration names and that exists. */
   readonly keyFile?: string | undefined;
 }
@@ -30,6 +33,7 @@ export function configuredLogin(destination: Destination, options: GlobalOptions
   const values = (key: string): string[] =>
     stdout.split("\n").flatMap((line) => (line.startsWith(`${key} `) ? line.slice(key.length + 1) : []));
   const [[host = destination.host], [user], [port]] = [values("hostname"), values("user"), values("port")];
+  const [proxyCommand] = values("proxycommand");
   // ssh -G leaves these tokens as they are.
   const tokens: Readonly<Record<string, string | undefined>> = {
     "%": "%",
@@ -47,6 +51,8 @@ export function configuredLogin(destination: Destination, options: GlobalOptions
     host,
     user,
     port: Number(port),
+    ...(host !== destination.host && { alias: destination.host }),
+    ...(proxyCommand && { proxyCommand }),
     jump: values("proxyjump").map(expand)[0],
     keyFile: values("identityfile")
       .map(expand)

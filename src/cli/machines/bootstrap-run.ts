@@ -9,7 +9,6 @@ import {
   readClusterFile,
   resolvePath,
 } from "../../bootstrap/cluster-file.ts";
-import { operatorCertificates, operatorIdentities } from "../../bootstrap/login.ts";
 import { isRescue } from "../../bootstrap/rescue.ts";
 import type { Rotation, Run } from "../../bootstrap/run.ts";
 import { createReport, type Report } from "../../bootstrap/run.ts";
@@ -25,6 +24,7 @@ import { describeError, FlotillaError } from "../../util/error.ts";
 import { isSealed } from "../../util/private-key.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
 import { noteContext } from "../connection/contexts.ts";
+import { logInWithSsh } from "../connection/operator-ssh.ts";
 import { findPassphrase } from "../connection/passphrase.ts";
 import { openJump } from "../connection/tunnel.ts";
 import { formatTable } from "../output/table.ts";
@@ -106,7 +106,6 @@ export async function withMachines<Result>(
   const ask = async (question: string) => (await confirm(question, signal)) || false;
   try {
     const restore = options.restore === undefined ? undefined : readBackup(options.restore);
-    const identities = operatorIdentities({ given, listed: file.identityFile }, process.env);
     const state = await unlockKeys(directory, global.passphraseFile, signal);
     const sshIdentityFile = given ?? file.identityFile;
     const ssh = { ...global, ...(sshIdentityFile && { sshIdentityFile }) };
@@ -118,8 +117,8 @@ export async function withMachines<Result>(
     return await work({
       file,
       state,
-      identities,
-      certificates: operatorCertificates({ given, listed: file.identityFile }, process.env),
+      keys: { given: given && resolvePath(".", given), listed: file.identityFile },
+      logInWithSsh: (run, login) => logInWithSsh(global, run, login),
       knownHostsFile: global.knownHostsFile && resolvePath(".", global.knownHostsFile),
       jump,
       report,

@@ -16,10 +16,12 @@ import { explainLease } from "../../bootstrap/init/lease.ts";
 import { choosePool, explainPool } from "../../bootstrap/init/pool.ts";
 import { dnsRecords, explainRecords, type ProxyPlan, planProxy } from "../../bootstrap/init/proxy.ts";
 import { explainSync, syncObstacles, withSync } from "../../bootstrap/init/sync.ts";
-import { isFromKeyFile } from "../../bootstrap/login.ts";
+import { answersDirectly, isFromKeyFile } from "../../bootstrap/login.ts";
+import type { Run } from "../../bootstrap/run.ts";
 import { defaultStateDirectory, openStateDirectory } from "../../bootstrap/state-dir.ts";
 import { leaseForRoundTrip } from "../../core/lease/tolerance.ts";
 import { commandLine } from "../../core/machine/ssh/shell.ts";
+import { formatAddress } from "../../core/raft/address.ts";
 import type { StorageMethod } from "../../features/containers/state.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { readSettings } from "../../util/text-file.ts";
@@ -61,11 +63,12 @@ function fileOfHosts(
       `~/.ssh/config names different jump hosts, ${jump} and ${otherJump}`,
       "name one that reaches all machines with --jump",
     );
-  const machine = logins.map(({ host, user, port }, index) => ({
+  const machine = logins.map(({ host, alias, user, port }, index) => ({
     name: `m${index}`,
     // A member needs an IP address, and only the machine can tell which.
     address: `0.0.${index >> 8}.${index & 255}`,
     public_address: host,
+    ssh_host: alias,
     member: index === 0,
     user,
     port,
@@ -98,6 +101,27 @@ function fileOfHosts(
   const twin = hosts.find((_, index) => places.indexOf(places[index] ?? "") !== index);
   if (twin !== undefined) throw usageError(`${twin} is given more than once`);
   return { ...file, machines };
+}
+
+/** A ProxyCommand leads only to sshd, not to the API. A machine that does not answer without it therefore becomes the jump host. */
+async function chooseRoute(
+  run: Run,
+  machines: readonly DraftMachine[],
+  logins: readonly ConfiguredLogin[],
+): Promise<{ readonly jump: string | undefined; readonly machines: readonly DraftMachine[] }> {
+  const proxied = run.jump ? [] : machines.filter((_, index) => logins[index]?.proxyCommand);
+  for (const { host, sshHost = host, user, port, hostKey } of proxied) {
+    if (await answersDirectly(run, { address: host, user, port, hostKey })) continue;
+    run.report.warn(sshHost, {
+      message: "only ProxyCommand reaches the machine, so it becomes the jump host for all commands",
+      hint: "while it is down, name another machine with --tunnel, or with jump in cluster.toml",
+    });
+    return {
+      jump: `${user}@${formatAddress({ host: sshHost, port })}`,
+      machines: machines.map((one) => ({ ...one, host: one.address, sshHost: one.sshHost ?? one.host })),
+    };
+  }
+  return { jump: run.file.jump, machines };
 }
 
 /** @throws FlotillaError `file-exists` */
@@ -220,7 +244,8 @@ export async function runInit(
     isQuiet: options.json ?? false,
   };
   const { found, report } = await withMachines(file, state, how, async (run) => {
-    const found = await inspectForDraft(run, application);
+    const inspection = await inspectForDraft(run, application);
+    const found = inspection && { ...inspection, ...(await chooseRoute(run, inspection.machines, logins)) };
     run.signal.throwIfAborted();
     return { found, report: run.report };
   });
@@ -239,13 +264,12 @@ export async function runInit(
 
   // With an identity in the file, bootstrap tries no other key. A key of `Host *` may not be the one that was accepted.
   const isKeyUsed =
-    keyFile !== undefined &&
-    machines.every(({ identity }) => isFromKeyFile(identity, resolvePath(".", keyFile)));
+    keyFile !== undefined && machines.every((machine) => isFromKeyFile(machine, resolvePath(".", keyFile)));
   const pool = isSync ? { size: null, reason: "synchronous volumes need none" } : choosePool(withUnits);
   const text = formatClusterFile({
     name: file.name,
     identity: identityOf(isKeyUsed ? keyFile : global.sshIdentityFile),
-    jump: file.jump,
+    jump: found.jump,
     machines,
     pool,
     isSync,

@@ -69,7 +69,7 @@ test("a certificate that only the agent holds logs in", async () => {
 
 test("an expired certificate is reported, and a valid one does not bypass the pinned host key", async () => {
   const expired = await bootstrap(["--dry-run", withKey(certified("expired", "ed25519", "-2h:-1h"))]);
-  assert.match(expired.stderr, /SSH certificate.*Permission denied/);
+  assert.match(expired.stderr, /rejected all.*Permission denied/);
   const changed = await bootstrap(
     ["--dry-run", withKey(certified("valid", "ed25519"))],
     [{ ...member, hostKey: clone.hostKey }],

@@ -147,18 +147,18 @@ export function pinnedHostKey(target: Target): (key: HostKey) => FlotillaError |
     throw new FlotillaError("host-key-unknown", "no host key is pinned for this machine", { at, hint });
   }
   const pinned = parseHostKey(target.hostKey);
-  return (key) =>
-    key.line === pinned.line
-      ? undefined
-      : new FlotillaError(
-          "host-key-changed",
-          `the host key has changed: the machine presents ${key.fingerprint} (${key.type}), but was enrolled with ${pinned.fingerprint} (${pinned.type})`,
-          {
-            at,
-            hint: "if the change is expected, run `flotillactl machine add ADDRESS` to accept the new key (remove a reinstalled machine first); otherwise another host may be impersonating the machine",
-          },
-        );
+  return (key) => (key.line === pinned.line ? undefined : hostKeyChanged(key, pinned, at));
 }
+
+export const hostKeyChanged = (key: Omit<HostKey, "line">, pinned: HostKey, at: string): FlotillaError =>
+  new FlotillaError(
+    "host-key-changed",
+    `the host key has changed: the machine presents ${key.fingerprint} (${key.type}), but was enrolled with ${pinned.fingerprint} (${pinned.type})`,
+    {
+      at,
+      hint: "if the change is expected, run `flotillactl machine add ADDRESS` to accept the new key (remove a reinstalled machine first); otherwise another host may be impersonating the machine",
+    },
+  );
 
 function configuration(
   { target, identity }: ConnectOptions,

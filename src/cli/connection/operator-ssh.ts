@@ -1,0 +1,114 @@
+import { spawnSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Login, SystemLogin } from "../../bootstrap/login.ts";
+import type { Run } from "../../bootstrap/run.ts";
+import { parseHostKey } from "../../core/machine/ssh/host-key.ts";
+import { scaleTimeout } from "../../core/machine/ssh/lifetime.ts";
+import {
+  connectLimitMs,
+  describeTarget,
+  hostKeyChanged,
+  hostKeyPreference,
+  silenceLimitMs,
+  type Target,
+} from "../../core/machine/ssh/ssh.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { readSettings } from "../../util/text-file.ts";
+import type { GlobalOptions } from "../arguments/global-options.ts";
+import { openMaster } from "./ssh-master.ts";
+import { notStarted, ownDirectory, sshArguments } from "./system-ssh.ts";
+
+// The operator's login with the system's ssh. Its configuration supplies keys, agents and proxies. The cluster file decides the
+// address, the user, the port and the host key.
+
+const fixedSettings = {
+  BatchMode: "yes",
+  ControlPersist: "no",
+  ClearAllForwardings: "yes",
+  ForwardAgent: "no",
+  PermitLocalCommand: "no",
+  RemoteCommand: "none",
+  Tunnel: "no",
+  ServerAliveCountMax: "3",
+  CheckHostIP: "no",
+  FingerprintHash: "sha256",
+  GlobalKnownHostsFile: "/dev/null",
+  HostKeyAlias: "pinned",
+  UpdateHostKeys: "no",
+  VerifyHostKeyDNS: "no",
+};
+
+/** Not every ssh knows these, so they are set only if it lists them. */
+const optionalSettings = {
+  ForkAfterAuthentication: "no",
+  GSSAPIKeyExchange: "no",
+  KnownHostsCommand: "none",
+};
+
+/** Rejects with "ssh-missing", "host-key-changed", "aborted" or "machine-...". */
+export async function logInWithSsh(
+  global: GlobalOptions,
+  run: Run,
+  { target, keyFiles, isConfigured }: SystemLogin,
+): Promise<Omit<Login, "machine">> {
+  const { address, user, port, hostKey, sshHost: host = address } = target;
+  const directory = ownDirectory();
+  const knownHosts = join(directory, "known_hosts");
+  writeFileSync(knownHosts, hostKey === undefined ? "" : `pinned ${hostKey}\n`);
+  const { sshIdentityFile: _tried, ...options } = global;
+  const destination = [
+    ...["-o", `HostName=${address.replaceAll("%", "%%")}`],
+    ...(isConfigured
+      ? sshArguments(options, { host, port, user }, {}, directory)
+      : ["-F", "/dev/null", "-l", user, "-p", String(port), address]),
+  ];
+  const { error, stdout } = spawnSync("ssh", ["-G", ...destination], { encoding: "utf8" });
+  if (error) throw notStarted(error);
+  const isListed = (name: string): boolean => stdout.includes(`\n${name.toLowerCase()} `);
+  const hasProxy = !run.jump && (isListed("ProxyCommand") || isListed("ProxyJump"));
+  const silenceMs = scaleTimeout(silenceLimitMs, run);
+  const connectMs = hasProxy ? silenceMs : scaleTimeout(connectLimitMs, run);
+  const settings = [
+    ...Object.entries(optionalSettings).filter(([name]) => isListed(name)),
+    ...Object.entries({
+      ...fixedSettings,
+      // The caller asks whether to trust a new key, before it runs a command.
+      StrictHostKeyChecking: hostKey === undefined ? "accept-new" : "yes",
+      HostKeyAlgorithms: hostKeyPreference(hostKey).join(","),
+      UserKnownHostsFile: `"${knownHosts}"`,
+      ConnectTimeout: Math.ceil(connectMs / 1000),
+      ServerAliveInterval: Math.ceil(silenceMs / 4_000),
+      ...(keyFiles.length > 0 && { IdentitiesOnly: "yes" }),
+      ...(run.jump && { ProxyCommand: run.jump.proxyCommand }),
+    }),
+  ];
+  const login = await openMaster({
+    args: [
+      ...keyFiles.flatMap((file) => ["-i", file]),
+      ...settings.flatMap(([name, value]) => ["-o", `${name}=${value}`]),
+      ...destination,
+    ],
+    socket: join(directory, "s"),
+    user,
+    at: describeTarget(target),
+    signal: run.signal,
+    patienceMs: run.patienceMs,
+    limitMs: connectMs + silenceMs,
+    explain: (stderr) => explainFailure(stderr, target, hasProxy),
+  });
+  return { ...login, hostKey: parseHostKey(readSettings(knownHosts).replace(/^\S+/, "")).line };
+}
+
+function explainFailure(stderr: string, target: Target, hasProxy: boolean): FlotillaError {
+  const at = describeTarget(target);
+  const [, type, fingerprint] =
+    /for the (\S+) key sent by the remote host is; (SHA256:[\w+/]+)/.exec(stderr) ?? [];
+  if (type && fingerprint && target.hostKey && stderr.includes("Host key for pinned has changed"))
+    return hostKeyChanged({ type, fingerprint }, parseHostKey(target.hostKey), at);
+  if (/Permission denied \(|Too many authentication failures/.test(stderr))
+    return new FlotillaError("machine-auth-failed", stderr);
+  if (!hasProxy && /connect to host|timed out during banner exchange/.test(stderr))
+    return new FlotillaError("machine-unreachable", `cannot reach the machine: ${stderr}`, { at });
+  return new FlotillaError("machine-ssh-failed", `ssh failed: ${stderr || "no output"}`);
+}
