@@ -56,7 +56,7 @@ export function restoreState(
 }
 
 /** Resets everything that the old cluster had observed of a machine, except its boot id. */
-const unreached = ({ hold: _, ...machine }: MachineRecord): MachineRecord => ({
+const unreached = ({ hold: _, leaseGap: _gap, ...machine }: MachineRecord): MachineRecord => ({
   ...machine,
   status: "enrolled",
   statusReason: null,

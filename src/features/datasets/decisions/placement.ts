@@ -59,7 +59,9 @@ function lateMachineOf(view: View, unit: string): MachineRecord | undefined {
   const home = machines.get(dataset?.machine ?? "");
   if (!home?.returnedEarlier || home.status === "up" || home.status === "enrolled") return undefined;
   if (view.catalog.get(unit)?.flotilla.maxDataLossMs === Number.POSITIVE_INFINITY) return undefined;
-  const isGivenUp = dataset?.departure?.isWaitOver || home.isRemoving || home.suspected?.isDead;
+  // After a restore, a machine is confirmed dead without having been suspect.
+  const isDead = home.status === "lost" && (home.suspected === null || home.suspected.isDead);
+  const isGivenUp = dataset?.departure?.isWaitOver || home.isRemoving || isDead;
   return isGivenUp || placements.has(unit) || !isRestored(view, unit) ? undefined : home;
 }
 

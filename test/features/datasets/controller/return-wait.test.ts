@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { restoreState } from "../../../../src/core/cluster/restore.ts";
 import { RETURN_WAIT_MS } from "../../../../src/core/cluster/returns.ts";
 import { acceptDataLoss } from "../../../../src/features/datasets/requests.ts";
 import { database, unit } from "../decisions/database.ts";
@@ -36,6 +37,18 @@ for (const [what, end] of Object.entries({
     await end(db);
     assert.match(db.home(unit) ?? "", /m[23]/);
   });
+
+test("a restored cluster neither awaits a dead machine, nor trusts a gap that the old cluster may have ended", async () => {
+  const db = await afterOutage();
+  const restored = restoreState(db.state, "new", { savedAt: 0, at: 0 }).machines.get("m1");
+  assert.is(restored.leaseGap, undefined);
+  db.state.machines.set("m1", restored);
+  const held = [{ machine: "m1", bootId: restored.bootId, units: [] }];
+  await db.outcome(
+    db.leader.propose({ kind: "confirm-dead", machine: "m1", held, operator: "root", earlyMs: 0 }),
+  );
+  assert.match(db.home(unit) ?? "", /m[23]/);
+});
 
 test("MaxDataLoss=infinity never waits", async () => {
   assert.match((await afterOutage({ limit: "infinity" })).home(unit) ?? "", /m[23]/);
