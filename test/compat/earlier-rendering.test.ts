@@ -1,7 +1,7 @@
 import { appendFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
-import { readReleases } from "../../src/compat/released-templates.ts";
+import { readRelease, readReleases } from "../../src/compat/released-templates.ts";
 import { parseUnit } from "../../src/core/unit/unit.ts";
 import { renderTemplate } from "../../src/template/render.ts";
 import { parseTemplate } from "../../src/template/template.ts";
@@ -76,6 +76,16 @@ test("a script that shipped beside a template is kept with its unit, unless the 
   assert.equal(units, before);
   appendFileSync(place("btrfs-copy.sh"), "true\n");
   await run(1, `submit ${name}`);
+});
+
+test("apply keeps a proxy of 0.9.0, and says what it lacks", async ({ run, write, units }) => {
+  const release = await readRelease("ed57340");
+  const { name, text } = renderTemplate(parseTemplate("x.njk", release["templates/caddy.service.njk"]), {});
+  write({ [name]: text, "d/flotilla.toml": `submit = ["${name}"]\n[[render]]\ntemplate = "caddy.service"` });
+  await run(0, `submit ${name}`);
+  assert.match(await run(0, "apply d"), /apply --rerender.*\n.*may fail some of the CA's validations/);
+  assert.is(units.get(name).text, text);
+  assert.not.match(await run(0, "apply d --rerender"), "validations");
 });
 
 test("a command whose path may contain a space is not split silently", async ({ run }) => {

@@ -4,6 +4,8 @@ import { appendFileSync, readdirSync, truncateSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { readRelease } from "../../src/compat/released-templates.ts";
+import { parseTemplate } from "../../src/template/template.ts";
 import { missing, skipFileIf } from "../needs.ts";
 import { startAcmeServer } from "../tools/rig/acme-server.ts";
 import { startNameServer, ZONE } from "../tools/rig/name-server.ts";
@@ -32,12 +34,12 @@ async function openSite(nameCount, lifetimeS = undefined) {
   cleanups.push(ca.stop);
   dns.publish(names, hosts);
   const peers = hosts.map((host) => `${host}:${ports.httpPort}`);
-  const start = (host, routed = names) => {
+  const start = (host, routed = names, template = undefined) => {
     const environment = { SSL_CERT_FILE: ca.apiFile, XDG_DATA_HOME: `${directory}/${host}` };
     return startProxy(
       { issuer: ca.url },
       {},
-      { declared: routesOf(routed), machine: { host, ports, peers, environment } },
+      { declared: routesOf(routed), template, machine: { host, ports, peers, environment } },
     );
   };
   /** Waits until these hosts have a certificate for each name that is not among `former`, and returns the serial numbers. */
@@ -85,6 +87,15 @@ test("a proxy that does not know the name relays its challenge, past a peer that
     assert.is(await ordering.ask(`http://${names[0]}${path}`), `308 https://${names[0]}${path}`);
     assert.match(await relay.ask(`http://${names[0]}${path}`), /^404 No service/);
   }
+});
+
+test("proxies of 0.9.0 obtain their certificates without a new definition", async () => {
+  const { hosts, names, ca, start } = await openSite(1);
+  const template = parseTemplate("x.njk", (await readRelease("ed57340"))["templates/caddy.service.njk"]);
+  const proxies = await Promise.all(hosts.map((host) => start(host, [], template)));
+  for (const proxy of proxies) await proxy.reload({}, routesOf(names));
+  for (const host of hosts)
+    await waitUntil(100_000, `${host} has a certificate`, () => ca.serialAt(host, names[0]).then(Boolean));
 });
 
 test("the relay does not hide the errors of a site without TLS", async () => {

@@ -17,7 +17,7 @@ import { renderTemplate } from "../../src/template/render.ts";
 
 /** FLOTILLA_CADDY selects another version. */
 export const caddy = process.env["FLOTILLA_CADDY"] ?? "/usr/bin/caddy";
-const template = await findTemplate("caddy.service");
+const current = await findTemplate("caddy.service");
 const script = fileURLToPath(new URL("../../src/features/proxy/scripts/certificates.sh", import.meta.url));
 export const cleanups = [];
 
@@ -57,7 +57,7 @@ export function temporaryDirectory() {
 export async function startProxy(
   settings,
   variables,
-  { pem = "", declared = {}, holdMs = 10_000, machine = undefined } = {},
+  { pem = "", declared = {}, holdMs = 10_000, machine = undefined, template = current } = {},
 ) {
   const directory = temporaryDirectory();
   const host = machine?.host ?? "127.0.0.1";

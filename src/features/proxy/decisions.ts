@@ -4,7 +4,7 @@ import type { MachineRecord } from "../../core/cluster/state.ts";
 import type { Situation } from "../../core/leader/decisions/situation.ts";
 import { type Checks, servingStatusOn, statusOn } from "../../core/leader/decisions/status.ts";
 import { isRunning } from "../../core/reconcile/plan.ts";
-import { isGlobalLoadedOn, unmatchedMetadata } from "../../core/schedule/constraint.ts";
+import { isGlobalLoadedOn, refuseGlobal } from "../../core/schedule/constraint.ts";
 import { firstAnswer } from "../../core/schedule/hooks.ts";
 import { definitionOn, type View } from "../../core/schedule/view.ts";
 import type { FlotillaOptions } from "../../core/unit/flotilla.ts";
@@ -110,9 +110,9 @@ const addressOn = ({ address }: MachineRecord, port: number): string =>
  * The HTTP addresses of a proxy that orders certificates on several machines; otherwise none. The list ignores the machines' state,
  * so it is complete at the first start, and an outage causes no reload.
  */
-export function peersOf({ state }: View, proxy: Unit): string[] {
-  const peers = [...state.machines.values()]
-    .filter(({ metadata }) => !unmatchedMetadata(proxy.fleet.metadata, metadata))
+export function peersOf(view: View, proxy: Unit): string[] {
+  const peers = [...view.state.machines.values()]
+    .filter((machine) => !refuseGlobal(view, proxy.name, machine))
     .map((machine) => addressOn(machine, 80));
   return ordersOnEachMachine(proxy) && peers.length > 1 ? [...new Set(peers)].sort() : [];
 }
