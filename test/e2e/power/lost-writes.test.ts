@@ -82,8 +82,8 @@ test("after a clean shutdown, the count is exact", async () => {
   home.partition();
   await runningOn(othersThan(home));
   await home.powerOff();
-  await home.boot();
   home.heal();
+  await home.boot();
   await expectOutput(["cluster", "status"], /lost changes to 29 files/);
 });
 
@@ -96,7 +96,6 @@ test("after a power cut of all machines, the service waits for its own, and the 
   await sleep(outageS * 1_000);
   await Promise.all(othersThan(home).map((machine) => machine.boot()));
   const reason = await expectOutput(["why", unit], /waits 150 s[\s\S]*accept-loss/);
-  console.log(reason);
   assert.ok(Number(/the last ([\d.]+) s/.exec(reason)?.[1]) < outageS, reason);
   await home.boot();
   assert.is(await count(await runningOn(rig.machines), "synced"), 29);

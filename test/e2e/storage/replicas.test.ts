@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { RETURN_WAIT_MS } from "../../../src/core/cluster/returns.ts";
 import { skipFileIf } from "../../needs.ts";
 import { release060 } from "../../released/release.ts";
 import { areAllReady } from "../../tools/rig/cluster.ts";
@@ -88,7 +89,7 @@ async function expectFailover(also, expected) {
   const others = rig.machines.filter((machine) => machine !== from);
   const runsBoth = async (machine) =>
     (await shell(machine, "systemctl is-active restic btrfs || :")) === "active\nactive\n";
-  await waitUntil(LIMIT_MS, "both services run", async () =>
+  await waitUntil(LIMIT_MS + RETURN_WAIT_MS, "both services run", async () =>
     (await Promise.all(others.map(runsBoth))).includes(true),
   );
   assert.equal(await checksums(await home()), files);
