@@ -24,7 +24,8 @@ const settings = `# The proxy for the routes of all projects. It runs on every m
 [[render]]
 template = "caddy.service"
 # With a floating IP address, a single proxy runs, and visitors follow its failover. See docs/guides/ingress.md.
-# set = { address = "192.0.2.50/32", address_hook = "hetzner:cloud.env" }
+# set.address = "192.0.2.50/32"
+# set.address_hook = "hetzner:cloud.env"
 `;
 
 function definesProxy(folder: string): boolean {
