@@ -5,6 +5,7 @@ import type { RequestHooks } from "../../core/leader/requests/hooks.ts";
 import { reasonToLeave, refuseGlobal } from "../../core/schedule/constraint.ts";
 import { withUsers } from "../../core/schedule/wanted.ts";
 import type { Unit } from "../../core/unit/unit.ts";
+import { nestedMountsOf } from "../containers/scripts/pinned-mounts.ts";
 import { refuseFailingStarts } from "./controller/refusal.ts";
 import { surveyStarts } from "./controller/survey.ts";
 import { certainCheckOf, type StartCheck } from "./decisions/start.ts";
@@ -32,7 +33,7 @@ async function checkRestart(
   const checks = new Map<string, StartCheck[]>();
   const addCheck = (unit: string): void => {
     const machines = machinesServing(leader, unit);
-    const check = machines.length > 0 && certainCheckOf(view, unit);
+    const check = machines.length > 0 && certainCheckOf(view, unit, nestedMountsOf(view, unit));
     if (check) for (const id of machines) checks.set(id, [...(checks.get(id) ?? []), check]);
   };
   for (let index = 0; index < restarted.length; index += TURN_UNITS) {

@@ -3,6 +3,7 @@ import { runScript } from "../../core/machine/script.ts";
 import type { Connection } from "../../core/machine/ssh/ssh.ts";
 import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
 import { shellScript } from "../../util/shell-script.ts";
+import { composeScript } from "../containers/scripts/compose.ts";
 import {
   callDriver,
   type MountCheck,
@@ -68,10 +69,19 @@ export async function lookAhead(
     }
     if (questions.length === 0) return { problems: all, startMs };
     const text = shellScript("features/readiness/scripts/start-check.sh");
-    const checked = await runScript(connection, { ...limited, text, stdin: `${questions.join("\n")}\n` });
-    return checked.exitCode === 0
-      ? { problems: all, startMs, answers: parseAnswers(checked.stdout) }
-      : undefined;
+    const links = questions.filter((question) => question.startsWith("link "));
+    const stdin = `${questions.filter((question) => !links.includes(question)).join("\n")}\n`;
+    const results = [await runScript(connection, { ...limited, text, stdin })];
+    if (links.length > 0) {
+      const args = ["check_links", ...links];
+      results.push(await runScript(connection, { ...limited, text: composeScript(), isPiped: true, args }));
+    }
+    if (results.some((result) => result.exitCode !== 0)) return undefined;
+    return {
+      problems: all,
+      startMs,
+      answers: parseAnswers(results.map((result) => result.stdout).join("\n")),
+    };
   } catch {
     return undefined; // The connection may be gone, which the answer then says.
   }

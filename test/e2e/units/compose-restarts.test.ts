@@ -133,13 +133,15 @@ test("it gives up an address that is taken", async () => {
 
 test("it follows a link into another of its own mounts", async () => {
   await inside("mv /data/media /data/original; ln -s /srv/nas/shop/image /data/media");
-  assert.is(await control("restart"), "active");
+  await cluster.expect("restart", "shop-web");
   assert.match(await inside("cat /media/Dockerfile"), "FROM scratch");
 });
 
 test("it does not start with a link out of the writable directory", async () => {
   await shell("mkdir /var/lib/flotilla-compose/shop/directories/other");
   await inside("mv /data/media /data/former; ln -s ../other /data/media");
+  assert.match((await call(["restart", "shop-web"])).stderr, /not stopped: mount .*media .* symbolic link/);
+  assert.is(await inside("echo running"), "running\n");
   assert.is.not(await control("restart"), "active");
   assert.match(await shell("journalctl -u shop-web"), "behind a symbolic link that leaves");
 });

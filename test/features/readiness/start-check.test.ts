@@ -1,8 +1,11 @@
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, unlinkSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { composeScript, placeholderScript } from "../../../src/features/containers/scripts/compose.ts";
+import { nestedMountsOf } from "../../../src/features/containers/scripts/pinned-mounts.ts";
 import { judgeCertainStart, judgeStart } from "../../../src/features/readiness/decisions/start.ts";
+import { parseAnswers } from "../../../src/features/readiness/scripts.ts";
 import { shellScript } from "../../../src/util/shell-script.ts";
 
 const directory = mkdtempSync("/tmp/flotilla-start-check-");
@@ -28,6 +31,38 @@ test("a link may lead into data that arrive with the service, so it is no reason
     assert.equal(countObstacles(kind, `${directory}/other/app`), [1, 1]);
   }
   assert.equal(countObstacles("program", "flotilla-no-such-program"), [1, 1]);
+});
+
+test("a mount behind a forbidden link on the current machine is an obstacle", () => {
+  const data = "/var/lib/flotilla-compose/shop/directories/data";
+  const definition = (mounts) => ({
+    text: `ExecStart=podman run ${mounts}\n`,
+    attachments: [{ name: "shop.prepare.sh", text: placeholderScript() }],
+  });
+  const units = {
+    web: definition(`-v "${data}/5%% off:/media"`),
+    app: definition(`-v ${data}:/data -v /usr/lib:/lib`),
+  };
+  const catalog = { get: (name) => units[name], group: () => Object.keys(units) };
+  const [{ paths }] = nestedMountsOf({ state: { format: 14 }, catalog }, "web");
+  const name = paths.replaceAll("/var/lib", directory);
+  const check = { unit: "web", needs: [{ kind: "link", name }] };
+  const local = data.replace("/var/lib", directory);
+  mkdirSync(local, { recursive: true });
+  for (const [target, count] of [
+    ["not-yet-there", 0],
+    ["/usr/lib", 0],
+    ["/usr", 1],
+    ["../other", 1],
+  ]) {
+    symlinkSync(target, `${local}/5% off`);
+    const options = { input: composeScript(), encoding: "utf8", stdio: "pipe" };
+    const answers = parseAnswers(execFileSync("bash", ["-s", "check_links", `link ${name}`], options));
+    unlinkSync(`${local}/5% off`);
+    assert.is(judgeStart([check], new Map(), answers).obstacles.length, count, target);
+    assert.is(judgeCertainStart(check, answers).obstacles.length, count, target);
+    assert.equal(judgeStart([check], answers, undefined).obstacles, []);
+  }
 });
 
 test.run();

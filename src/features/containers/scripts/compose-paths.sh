@@ -135,19 +135,40 @@ is_allowed() (
   exit 1
 )
 
-# pin_mount PIN WRITABLE... SOURCE mounts SOURCE at PIN, where only root can replace it, for Podman to resolve later. Containers write
+# resolve_mount MODE WRITABLE... SOURCE sets $path to SOURCE, and $resolved to its real path. MODE is realpath's. Containers write
 # to the WRITABLE directories, of which each contains the next. A link may leave the one that it is in only for an allowed one.
-pin_mount() {
-  pin=$1
+resolve_mount() {
+  existence=$1
   expect_in_dataset "$2"
-  resolved=$(realpath -e "$2")
+  resolved=$(realpath "$existence" "$2")
   shift 2
   for path; do
     boundary=$resolved
-    resolved=$(realpath -e "$path")
+    resolved=$(realpath "$existence" "$path")
     is_within "$resolved" "$boundary" || is_allowed ||
       fail "$path is behind a symbolic link that leaves $boundary: remove the link, or mount its target instead"
   done
+}
+
+# check_links "link WRITABLE:...:SOURCE::ALLOWED:..."... prints each argument after "refused" or "accepted", as pin_mount would decide.
+check_links() {
+  set -f
+  IFS=:
+  for question; do
+    paths=${question#link }
+    allowed=${paths#*::}
+    answer=accepted
+    # shellcheck disable=SC2086 # The paths are split at the colons.
+    (resolve_mount -m ${paths%%::*}) || answer=refused
+    printf '%s %s\n' "$answer" "$question"
+  done
+}
+
+# pin_mount PIN WRITABLE... SOURCE mounts SOURCE at PIN, where only root can replace it, for Podman to resolve later.
+pin_mount() {
+  pin=$1
+  shift
+  resolve_mount -e "$@"
   unpin "$pin"
   install -d -m 0700 "${pin%/*}"
   if [ -d "$resolved" ]; then mkdir "$pin"; else : >"$pin"; fi

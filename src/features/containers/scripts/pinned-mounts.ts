@@ -1,9 +1,10 @@
 import type { UnitRecord } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { View } from "../../../core/schedule/view.ts";
+import { splitWords } from "../../../core/unit/values.ts";
 import { START_LINE, startWordsOf } from "../decisions/start-line.ts";
 import { dataDirectoryOf } from "../options/compose.ts";
-import { composeScript } from "./compose.ts";
+import { composeScript, isShippedScript } from "./compose.ts";
 
 /** Not in the unit's RuntimeDirectory=, which systemd deletes recursively. The scripts of `run` and `cp` also know this path. */
 const PINS = "/run/flotilla-mounts/%N";
@@ -81,4 +82,20 @@ export function withPinnedMounts({ state, catalog }: View, record: UnitRecord): 
     )
     .replace(START_LINE, () => [...lines, words.join(" ")].join("\n"));
   return { ...record, text };
+}
+
+const unescaped = (text: string): string =>
+  (splitWords(`"${text}"`, "drop")?.[0] ?? text).replace(/([%$])\1/g, "$1");
+
+/** The mounts whose links a start of this unit would judge. `paths` is for `check_links` in compose-paths.sh. */
+export function nestedMountsOf({ state, catalog }: View, name: string): { source: string; paths: string }[] {
+  const script = catalog.get(name)?.attachments.find((file) => file.name.endsWith(".prepare.sh"));
+  if (!script || !isShippedScript(script.text) || !supports(state, "pinned-mounts")) return [];
+  const bindsOf = (unit: string): Bind[] => bindsIn(startWordsOf(catalog.get(unit)?.text ?? ""));
+  const containers = catalog.group(name).map(bindsOf);
+  return bindsOf(name).flatMap((bind) => {
+    const { parents, allowed } = surroundingsOf(bind, containers);
+    const paths = `${[...parents, bind.source].join(":")}::${allowed.join(":")}`;
+    return parents.length > 0 ? { source: unescaped(bind.source), paths: unescaped(paths) } : [];
+  });
 }

@@ -2,9 +2,10 @@ import type { Controller, ControllerHooks } from "../../../core/leader/hooks.ts"
 import type { Leader } from "../../../core/leader/leader.ts";
 import { createQueue } from "../../../core/leader/queue.ts";
 import { mapInTurns } from "../../../core/leader/requests/given-unit.ts";
+import { nestedMountsOf } from "../../containers/scripts/pinned-mounts.ts";
 import { specOf } from "../../datasets/decisions/spec.ts";
 import { updateObstacles } from "../decisions/obstacles.ts";
-import { certainCheckOf } from "../decisions/start.ts";
+import { certainCheckOf, onlyLinks, withoutLinks } from "../decisions/start.ts";
 import { refuseFailingStarts } from "./refusal.ts";
 import { createSlicer, surveyFailovers, surveyStarts } from "./survey.ts";
 
@@ -109,14 +110,19 @@ export const hooks: ControllerHooks = {
   ],
   prepareMove: async (leader, { to, running }, allowed) => {
     if (allowed === "failover") return {};
-    const checks = (await mapInTurns(running, (unit) => certainCheckOf(leader.view, unit) ?? [])).flat();
+    const checks = (
+      await mapInTurns(
+        running,
+        (unit) => certainCheckOf(leader.view, unit, nestedMountsOf(leader.view, unit)) ?? [],
+      )
+    ).flat();
+    const byMachine = new Map([[to, checks.map(withoutLinks)]]);
+    for (const check of checks.map(onlyLinks).filter(({ needs }) => needs.length > 0)) {
+      const home = leader.view.homeOf(check.unit) ?? to;
+      byMachine.set(home, [...(byMachine.get(home) ?? []), check]);
+    }
     if (checks.length > 0)
-      await refuseFailingStarts(
-        leader,
-        new Map([[to, checks]]),
-        "move-refused",
-        () => "choose another machine",
-      );
+      await refuseFailingStarts(leader, byMachine, "move-refused", () => "choose another machine");
     return {};
   },
 };

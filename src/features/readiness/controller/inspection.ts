@@ -4,6 +4,7 @@ import type { View } from "../../../core/schedule/view.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
 import type { RoutingFinding } from "../../addresses/scripts.ts";
+import { nestedMountsOf } from "../../containers/scripts/pinned-mounts.ts";
 import { instancesOf } from "../../datasets/options/replica-set.ts";
 import { replicaSetOf } from "../../replica-sets/decisions/hooks.ts";
 import { storageAsserts } from "../../volumes/decisions.ts";
@@ -42,7 +43,10 @@ export async function inspectTargets(
   view: View,
   controllers: ReadonlyMap<string, MachineController>,
   losses: ReadonlyMap<string, Loss>,
-  { checkOf = (unit: string) => startCheckOf(view, unit), needsStartTimes = true } = {},
+  {
+    checkOf = (unit: string) => startCheckOf(view, unit, nestedMountsOf(view, unit)),
+    needsStartTimes = true,
+  } = {},
 ): Promise<TargetInspections> {
   const coming = new Map<string, Map<string, MountCheck>>();
   const starts = new Map<string, StartCheck | undefined>();

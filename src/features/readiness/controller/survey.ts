@@ -5,6 +5,7 @@ import type { Leader } from "../../../core/leader/leader.ts";
 import { draftOf, type InPieces } from "../../../core/schedule/draft.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { sleep } from "../../../util/clock.ts";
+import { nestedMountsOf } from "../../containers/scripts/pinned-mounts.ts";
 import { whyNoRoom } from "../../datasets/decisions/pool-space.ts";
 import { replicaSetOf } from "../../replica-sets/decisions/hooks.ts";
 import { type GroupLoss, type Loss, simulateLoss } from "../decisions/loss.ts";
@@ -15,6 +16,7 @@ import {
   type StartCheck,
   startCheckOf,
   withoutDeliveries,
+  withoutLinks,
 } from "../decisions/start.ts";
 import { askMachines, inspectTargets, type TargetInspections } from "./inspection.ts";
 
@@ -50,7 +52,7 @@ export async function surveyStarts(
   const { view, controllers } = leader;
   const checks = await run(readChecks(view, units));
   if (checks.size === 0) return checks;
-  const own = [...checks.values()].map(withoutDeliveries);
+  const own = [...checks.values()].map(withoutDeliveries).map(withoutLinks);
   const machines = [...controllers.keys()].filter((id) => view.state.machines.get(id)?.status === "up");
   const answers = await askMachines(controllers, machines, () => own);
   await run(recordObstructions(view, own, answers));
@@ -60,7 +62,7 @@ export async function surveyStarts(
 function* readChecks(view: View, units: readonly string[]): InPieces<Map<string, StartCheck>> {
   const checks = new Map<string, StartCheck>();
   for (const unit of units) {
-    const check = startCheckOf(view, unit);
+    const check = startCheckOf(view, unit, nestedMountsOf(view, unit));
     if (check) checks.set(unit, check);
     yield;
   }

@@ -17,8 +17,11 @@ import { dataOwnerOf } from "../../owners/decisions.ts";
 
 /** Something that must exist on a machine before a service can start there. */
 interface StartNeed {
-  /** `postgresql`: the version of PostgreSQL that the database in the directory `name` needs. `storage`: room for a container. */
-  readonly kind: "program" | "file" | "user" | "group" | "pool" | "postgresql" | "storage";
+  /**
+   * `postgresql`: the version of PostgreSQL that the database in the directory `name` needs. `storage`: room for a container.
+   * `link`: the source of a container's mount must not be behind a forbidden link.
+   */
+  readonly kind: "program" | "file" | "user" | "group" | "pool" | "postgresql" | "storage" | "link";
   readonly name: string;
   /** What messages call it, instead of its kind and name. */
   readonly title?: string;
@@ -140,6 +143,7 @@ function splitCommand(line: string): { isOptional: boolean; program: string; res
 const RUN_MIB_MIN = 16;
 const runSpace = "space /run";
 const storageFull = "the disk with Podman's storage is full";
+const behindLink = "is behind a symbolic link that leaves a writable directory";
 
 export interface StartCheck extends StartNeeds {
   readonly unit: string;
@@ -155,7 +159,10 @@ export interface StartFindings {
 
 export type Answers = ReadonlyMap<string, string> | undefined;
 
-export function startCheckOf(view: View, name: string): StartCheck | undefined {
+/** The result of `nestedMountsOf`. */
+type NestedMounts = readonly { readonly source: string; readonly paths: string }[];
+
+export function startCheckOf(view: View, name: string, nested: NestedMounts = []): StartCheck | undefined {
   const { catalog } = view;
   const unit = catalog.get(name);
   if (!unit || isPart(name)) return undefined;
@@ -174,6 +181,15 @@ export function startCheckOf(view: View, name: string): StartCheck | undefined {
       // The cluster itself brings these files.
       ...needs.filter((need) => !need.name.startsWith(`${filesDirectory}/`)),
       ...forAddresses,
+      ...nested.map(
+        ({ source, paths }): StartNeed => ({
+          kind: "link",
+          name: paths,
+          title: `mount ${source}`,
+          uncheckable: undefined,
+          isCertain: true,
+        }),
+      ),
       ...(isInPool({ directory: dataset }) ? [pool] : []),
     ],
     setsOwner,
@@ -190,17 +206,28 @@ export const withoutDeliveries = (check: StartCheck): StartCheck => ({
   needs: check.needs.filter(({ name }) => !isBelow(name, artifactDirectory)),
 });
 
+/** Links are part of the data, so only the current machine knows them, and they make no other machine worse than the rest. */
+export const withoutLinks = (check: StartCheck): StartCheck => ({
+  ...check,
+  needs: check.needs.filter(({ kind }) => kind !== "link"),
+});
+
+export const onlyLinks = (check: StartCheck): StartCheck => ({
+  ...check,
+  needs: check.needs.filter(({ kind }) => kind === "link"),
+});
+
 /** Whether another unit names this one in Before=, and so may supply what it needs. */
 const isPreceded = ({ state, catalog }: View, name: string): boolean =>
   [...state.units.keys()].some((other) => catalog.get(other)?.order.before.includes(name) && !isPart(other));
 
 /** Only the needs whose absence justifies a refusal. Undefined if there is none. */
-export function certainCheckOf(view: View, name: string): StartCheck | undefined {
-  const check = startCheckOf(view, name);
+export function certainCheckOf(view: View, name: string, nested?: NestedMounts): StartCheck | undefined {
+  const check = startCheckOf(view, name, nested);
   if (!check) return undefined;
   const needs = withoutDeliveries(check).needs.filter(
     ({ kind, isCertain, uncheckable }) =>
-      isCertain && !uncheckable && (kind === "storage" || !isPreceded(view, name)),
+      isCertain && !uncheckable && (kind === "storage" || kind === "link" || !isPreceded(view, name)),
   );
   // A service may be able to work with data of another uid.
   return needs.length > 0 ? { ...check, needs, hasData: false } : undefined;
@@ -231,6 +258,10 @@ export function judgeStart(checks: readonly StartCheck[], target: Answers, sourc
         else if (version === "unknown")
           unchecked.add(`PostgreSQL of ${unit}: the version of its data is unknown`);
         else if (!installed.includes(version)) obstacles.add(`PostgreSQL ${version} of ${unit} is missing`);
+      } else if (need.kind === "link") {
+        if (here === "refused") obstacles.add(`${subject} ${behindLink}`);
+        else if (here === undefined)
+          unchecked.add(`${subject}: its links on the current machine are unknown`);
       } else if (need.kind === "storage") {
         if (there === "full") obstacles.add(storageFull);
       } else if (there === "missing" || there === "dangling") {
@@ -252,7 +283,9 @@ export function judgeStart(checks: readonly StartCheck[], target: Answers, sourc
 export function judgeCertainStart(check: StartCheck, answers: Answers) {
   const questions = check.needs.map(questionOf).filter((one) => answers?.get(one) !== "dangling");
   const relevant = new Map(questions.map((one) => [one, answers?.get(one) ?? "unknown"]));
-  const { obstacles } = judgeStart([check], relevant, undefined);
+  const { obstacles } = judgeStart([check], relevant, relevant);
+  if (obstacles.some((one) => one.endsWith(behindLink)))
+    return { obstacles, remedy: "remove the link", alternative: "mount its target instead" };
   return {
     obstacles,
     remedy: obstacles.includes(storageFull) ? "free some space there" : "install what is missing there",
