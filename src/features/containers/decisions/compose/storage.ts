@@ -292,7 +292,7 @@ class StorageWriter {
     const source = machinePathOf(location ?? mount);
     if (posix.basename(source) === "docker.sock")
       return value.warn(
-        "is left out: the machines have no Docker socket, so whatever needs it will not work; in place of a proxy that reads labels, use routes in x-flotilla",
+        "mounts Docker's socket, which is left out: the machines have none, so whatever needs it will not work; in place of a proxy that reads labels, use routes in x-flotilla",
       );
     // Debian 13 has dropped this file.
     if (source === "/etc/timezone") return unit.add("Container", "Timezone", "local");

@@ -45,7 +45,7 @@ const seriousKinds: readonly RegExp[] = [
   / writes to (.+), which is not replicated, so the project/,
   / writes to (.+), which is not replicated, (?:so its|unless)/,
   /^(\S+) .*has no effect, so routes and published ports admit everyone/,
-  /^(\S+) is left out: the machines have no Docker socket/,
+  /^(\S+) mounts Docker's socket, which is left out/,
 ];
 
 interface Classified extends Warning {
