@@ -37,7 +37,10 @@ function escapeSpecifiers(text: string): string {
 
 /** One word of a quoted list, whatever it contains (systemd.syntax(7), Quoting). */
 export function quote(text: string): string {
-  const escaped = escapeSpecifiers(text).replace(/[\\"]/g, "\\$&").replaceAll("\t", "\\t");
+  const escaped = escapeSpecifiers(text)
+    .replace(/[\\"]/g, "\\$&")
+    .replaceAll("\t", "\\t")
+    .replaceAll("\n", "\\n");
   return /^[a-zA-Z0-9_@%+=:,./-]+$/.test(escaped) ? escaped : `"${escaped}"`;
 }
 

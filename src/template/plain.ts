@@ -6,7 +6,7 @@ import { FlotillaError } from "../util/error.ts";
 import { isJinjaFile } from "./file-name.ts";
 import { parseSyntax } from "./language/parser.ts";
 import { withTimeLimit } from "./sandbox.ts";
-import { isDecimal, readUntyped, type Settings, type Template } from "./template.ts";
+import { isDecimal, isTable, readUntyped, type Settings, type Template } from "./template.ts";
 import { findVariables, isVariable, type Origin, type Use, type UseKind, type Variable } from "./uses.ts";
 
 export function variablesOf({ text, source }: Template): ReadonlyMap<string, Variable> {
@@ -26,6 +26,8 @@ interface Options {
   readonly warn: (message: string) => void;
   /** Release 0.8.0 converted more values. */
   readonly isRelease8?: boolean;
+  /** Release 0.9.0 converted fewer quoted flags. */
+  readonly isRelease9?: boolean;
 }
 
 interface Context extends Options {
@@ -82,6 +84,11 @@ function convert(value: unknown, variable: Variable | undefined, context: Contex
   if (table && !isExamined && !isEmpty && [value].flat().some((item) => typeof item !== "object"))
     throw invalid(context, table, " is used as a table", `define [${context.name}] in a file for --values`);
   if (Array.isArray(value)) return value.map((item) => convert(item, variable.item, context));
+  const [test] = usesAs(variable, "flag", "test");
+  if (test && isTable(value) && Object.keys(value).length === 0)
+    context.warn(
+      `an empty table in ${context.name} counts as false on line ${test.line}; write | length if that is intended, or else is defined`,
+    );
   if (typeof value === "object") return value;
   const text = usesAs(variable, "text").find(({ operator }) => operator === "");
   if (list && !(isExamined && (text || list.guards.includes(variable)))) {
@@ -105,18 +112,23 @@ function convert(value: unknown, variable: Variable | undefined, context: Contex
   return asNumber(value, variable, context) ?? asCondition(value, variable, context) ?? value;
 }
 
-/** Quoted text stays text, unless it is only a flag, or is added to a number. */
-function asQuoted(value: string, variable: Variable, { name, given, warn }: Context): unknown {
+/** Quoted text stays text, unless it is a flag by the rules of --set, or is added to a number. */
+function asQuoted(value: string, variable: Variable, context: Context): unknown {
+  const { name, given, warn } = context;
   const report = ({ line }: Use, type: string): void =>
     warn(
       `${name} is quoted, and counts as ${type} on line ${line}; remove the quotes, or add the filter bool, int or string`,
     );
   const [test] = usesAs(variable, "flag", "test");
   const truth = value === "" ? undefined : parseBoolean(value);
-  if (test && truth === false) {
-    const isFlag = variable.uses.every(({ kind }) => kind === "flag");
-    report(test, String(!isFlag));
-    if (isFlag) return false;
+  if (test && truth !== undefined) {
+    const isConvertible = context.isRelease9
+      ? variable.uses.every(({ kind }) => kind === "flag")
+      : usesAs(variable, "typeTest", "arithmetic").length === 0;
+    const flag = isConvertible ? asCondition(value, variable, { ...context, warn: () => {} }) : undefined;
+    if (flag === undefined && test.others.includes("boolean")) report(test, "text");
+    else if (!truth) report(test, String(flag === undefined));
+    if (flag !== undefined) return flag;
   }
   const uses = isDecimal(value) ? usesAs(variable, "number", "arithmetic") : [];
   const isNumber = (one: Origin): boolean =>

@@ -7,10 +7,11 @@ import { normalizePath } from "../core/unit/values.ts";
 import { hasPrimaryHook } from "../features/replica-sets/options.ts";
 import { FlotillaError } from "../util/error.ts";
 import { isJinjaFile } from "./file-name.ts";
+import { copyOf } from "./file-values.ts";
 import { compile } from "./language/compiler.ts";
 import { NunjucksRuntime } from "./language/nunjucks-runtime.ts";
 import { parseSyntax } from "./language/parser.ts";
-import { Runtime } from "./language/runtime.ts";
+import { type Host, Runtime } from "./language/runtime.ts";
 import { renderJoiningLines, renderKeepingLines } from "./line-breaks.ts";
 import { inferValues, namesUsedAs } from "./plain.ts";
 import { bounded, withTimeLimit } from "./sandbox.ts";
@@ -22,6 +23,7 @@ import {
   withEarlierCommands,
   withoutNulls,
 } from "./template.ts";
+import { findVariables, isOptional } from "./uses.ts";
 
 export interface RenderedUnit {
   readonly name: string;
@@ -34,6 +36,9 @@ interface Options {
   /** The settings that come from values files, and so have types of their own. */
   readonly typed?: readonly string[];
   readonly warn?: Warn;
+  /** Is called with the text of each `{{ }}`. */
+  readonly onOutput?: Host["onOutput"];
+  readonly isRelease9?: boolean;
 }
 
 /**
@@ -46,16 +51,23 @@ export function renderTemplate(
   template: Template,
   settings: Settings,
   release?: ReleasedFiles,
-  { typed = [], warn = () => {} }: Options = {},
+  { typed = [], warn = () => {}, onOutput, isRelease9 = false }: Options = {},
 ): RenderedUnit {
   const { parameters, source } = template;
   const values = template.isPlain
-    ? inferValues(template, settings, { typed, warn })
+    ? inferValues(template, settings, { typed, warn, isRelease9 })
     : resolveParameters(parameters, release ? withEarlierCommands(parameters, settings) : settings, source);
   const render = (text: string): string =>
-    release ? renderAsReleased(text, values, source, release) : renderText(text, values, template, warn);
+    release
+      ? renderAsReleased(text, values, source, release)
+      : renderText(text, values, template, warn, onOutput);
   const renderLines = isJinjaFile(source) ? renderJoiningLines : renderKeepingLines;
   const declared = render(template.unit);
+  if (declared.endsWith(".conf"))
+    throw new FlotillaError("template-render", "drop-ins cannot be rendered", {
+      at: source,
+      hint: "put these settings in the unit's template, or in a plain file in UNIT.d/",
+    });
   const text = release
     ? render(template.text)
     : renderLines(template.text, parseSyntax(template.text, source), render, warn);
@@ -91,16 +103,23 @@ function nameAfterPath(name: string, text: string, source: string): string {
 }
 
 /** Renders any text in the language of the template, with values that are used as they are. */
-export function renderText(text: string, values: Settings, template: Template, warn: Warn): string {
+export function renderText(
+  text: string,
+  values: Settings,
+  template: Template,
+  warn: Warn,
+  onOutput?: Host["onOutput"],
+): string {
   const { source } = template;
   const { root, warnings } = parseSyntax(text, source);
   for (const warning of warnings) warn(warning);
   const optional = template.isPlain && !isJinjaFile(source) ? namesUsedAs(template, "optional") : [];
   const host = {
     isOptional: (name: string) => optional.includes(name),
-    undefinedError: (name: string) => undefinedError(name, template),
+    undefinedError: (name: string) => undefinedError(name, template, values),
     onOutput: (output: string, line: number) => {
       refuseContinuation(output, values);
+      onOutput?.(output, line);
       if (printsLineBreak(output, values))
         warn(
           `line ${line}: a value is printed with its line break, which ends the setting; for a single line, write >- in YAML`,
@@ -113,7 +132,7 @@ export function renderText(text: string, values: Settings, template: Template, w
     return withTimeLimit(() => {
       // The values are copied, because methods such as append change them.
       runtime = isJinjaFile(source)
-        ? new Runtime({ ...host, values: structuredClone(values) })
+        ? new Runtime({ ...host, values: copyOf(values) })
         : new NunjucksRuntime({ ...host, values: withoutNulls(values) });
       return bounded(compile(root)(runtime)({ names: new Map() }));
     });
@@ -128,11 +147,16 @@ export function renderText(text: string, values: Settings, template: Template, w
   }
 }
 
-function undefinedError(name: string, { isPlain }: Template): FlotillaError {
+function undefinedError(name: string, template: Template, values: Settings): FlotillaError {
+  const { isPlain, text, source } = template;
+  const others = [...findVariables(parseSyntax(text, source).root)]
+    .filter(([other, variable]) => other !== name && !Object.hasOwn(values, other) && !isOptional(variable))
+    .map(([other]) => other);
+  const more = others.length > 0 ? `; also without a value: ${others.join(", ")}` : "";
   const message = isPlain ? `${name} has no value` : `${name} is not a parameter of the template`;
   return new FlotillaError("template-variable-undefined", message, {
     hint: isPlain
-      ? `add --set ${name}=VALUE, or set it under [[render]] in flotilla.toml; for a default, write {{ ${name} | default(VALUE) }}`
+      ? `add --set ${name}=VALUE, or set it under [[render]] in flotilla.toml; for a default, write {{ ${name} | default(VALUE) }}${more}`
       : `declare it in the front matter as [parameters.${name}]`,
   });
 }

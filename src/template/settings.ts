@@ -6,13 +6,16 @@ import { FlotillaError } from "../util/error.ts";
 import { mostSimilar } from "../util/similar.ts";
 import { readSettings } from "../util/text-file.ts";
 import { parseToml } from "../util/toml.ts";
+import { expandValues, parseValue, withReferences } from "./expansion.ts";
 import { isJinjaFile } from "./file-name.ts";
+import { taggedTextsIn, withoutExpansion } from "./file-values.ts";
 import { findTemplate, isShippedFile, readShipped } from "./find.ts";
+import { required } from "./language/values.ts";
 import { inexactKeys, quoteInexactNumbers, withWholeFloats } from "./numbers.ts";
 import { variablesOf } from "./plain.ts";
 import { type RenderedUnit, renderAsRelease8, renderTemplate } from "./render.ts";
 import { isTable, parseTemplate, type Settings, splitWarnings, type Template, textsIn } from "./template.ts";
-import { escapingWarnings, literalWarnings } from "./warnings.ts";
+import { computedTextWarnings, escapingWarnings, literalWarnings } from "./warnings.ts";
 
 export interface Rendering extends RenderedUnit {
   /** The template, if it comes with Flotilla. */
@@ -20,8 +23,8 @@ export interface Rendering extends RenderedUnit {
   /** The paths of the files that belong beside the unit. */
   readonly files: readonly string[];
   readonly warnings: readonly string[];
-  /** The texts that earlier releases rendered from the same arguments. */
-  earlier(): Promise<string[]>;
+  /** The texts that earlier releases rendered from the same arguments, or only that of 0.9.0. */
+  earlier(isOnlyRelease9?: boolean): Promise<string[]>;
 }
 
 /**
@@ -36,29 +39,54 @@ export async function renderArgument(
 ): Promise<Rendering> {
   const template = await findTemplate(argument);
   const isShipped = await isShippedFile(`templates/${template.name}.njk`, template.text);
-  const layers = await Promise.all([valuesFiles].flat().map((file) => readLayer(template, file)));
+  const files = await Promise.all([valuesFiles].flat().map((file) => readLayer(template, file)));
   const set = Array.isArray(sets) ? parseSets(sets) : (sets as Settings);
-  const settings = [...layers.map(({ values }) => values), set].reduce(merge, {});
-  const typed = Object.keys(settings).filter((name) => !Object.hasOwn(set, name));
+  const all = mergeLayers(files, set);
+  const isJinja = isJinjaFile(template.source);
+  const direct = template.isPlain ? [...variablesOf(template).keys()] : Object.keys(template.parameters);
+  const used = isJinja ? withReferences(direct, all) : direct;
+  // A file may serve several templates, so keys that this one lacks are left out. A hook is for one template only.
+  const layers = files.map((one) =>
+    one.hook ? one : { ...one, values: pick(one.values, (name) => direct.includes(name)) },
+  );
+  const given = pick(mergeLayers(layers, set), (name) => direct.includes(name) || !used.includes(name));
   const ofTemplate = new Set<string>();
+  const warn = (message: string): void => void ofTemplate.add(message);
+  const settings = isJinja
+    ? expandValues(Object.keys(given), { ...defaultsOf(template), ...all }, { set, warn })
+    : withoutExpansion(given);
+  // The type of a declared parameter is checked even if the template does not read it.
+  if (!template.isPlain) Object.values(settings).flat().forEach(required);
+  const typed = Object.keys(settings).filter((name) => !Object.hasOwn(set, name));
+  const printed = new Map<string, number>();
   const rendered = renderTemplate(template, settings, undefined, {
     typed,
-    warn: (message) => ofTemplate.add(message),
+    warn,
+    onOutput: (text, line) => printed.set(text, line),
   });
+  const asRelease9 = (): string =>
+    renderTemplate(template, withoutExpansion(mergeLayers(layers, set)), undefined, {
+      typed,
+      isRelease9: true,
+    }).text;
   return {
     ...rendered,
     shipped: isShipped ? template : undefined,
     files: template.files.map((name) => join(dirname(template.source), name)),
     warnings: [
-      ...layers.flatMap(({ warnings }) => warnings),
+      ...files.flatMap((one) => (one.hook ? [] : fileWarnings(one, used, all, isJinja))),
       ...(isShipped ? [] : ofTemplate),
       ...(isShipped ? [] : escapingWarnings(template, settings, rendered.text)),
+      ...(isShipped ? [] : computedTextWarnings(template, settings, rendered.text, printed)),
       ...(isShipped && template.name === "instance@.service" ? literalWarnings(rendered.text) : []),
       ...splitWarnings(template.parameters, settings),
       ...sharedKeyWarnings(rendered.text),
       ...drbdWarnings(rendered.text),
     ],
-    earlier: () => renderEarlier(template, isShipped, layers, set, typed),
+    earlier: async (isOnlyRelease9) => [
+      ...(isJinja || isOnlyRelease9 ? [] : await renderEarlier(template, isShipped, layers, set, typed)),
+      ...(isShipped ? [] : unlessRefused(asRelease9)),
+    ],
   };
 }
 
@@ -71,43 +99,81 @@ const merge = (base: Settings, overrides: Settings): Settings =>
     }),
   );
 
+const mergeLayers = (layers: readonly Layer[], set: Settings): Settings =>
+  [...layers.map(({ values }) => values), set].reduce(merge, {});
+
+const pick = (settings: Settings, isWanted: (name: string) => boolean): Settings =>
+  Object.fromEntries(Object.entries(settings).filter(([name]) => isWanted(name)));
+
+const defaultsOf = ({ parameters }: Template): Settings =>
+  Object.fromEntries(Object.entries(parameters).map(([name, parameter]) => [name, parameter.default]));
+
 /** What one values file contributes. */
 interface Layer {
+  readonly file: string;
   readonly values: Settings;
+  /** With strings in place of inexact numbers. */
+  readonly quoted: Settings;
   /** Its path in a release, if it is a shipped hook. */
   readonly hook?: string;
-  readonly warnings: readonly string[];
 }
 
-/** A file may serve several templates, so keys that this one lacks are left out. A hook is for one template only. */
 async function readLayer(template: Template, file: string): Promise<Layer> {
   const { values: given, quoted } = await readValues(file);
   const values = isJinjaFile(template.source)
     ? (withWholeFloats(given, quoted) as Settings)
     : await valuesFor(template, file, given);
   const hook = `templates/hooks/${basename(file)}`;
-  if (await isShippedFile(hook, (await readShipped(file)) ?? readSettings(file)))
-    return { values, hook, warnings: [] };
-  const known = template.isPlain ? [...variablesOf(template).keys()] : Object.keys(template.parameters);
+  const isHook = await isShippedFile(hook, (await readShipped(file)) ?? readSettings(file));
+  return { file, values, quoted, ...(isHook && { hook }) };
+}
+
+/** `known` are the names that the rendering uses, and `all` the settings from every source. */
+function fileWarnings(
+  { file, values, quoted }: Layer,
+  known: readonly string[],
+  all: Settings,
+  isJinja: boolean,
+): string[] {
   const unset = known.filter((name) => !Object.hasOwn(values, name));
   const used = Object.entries(values).filter(([name]) => known.includes(name));
-  const warnings = Object.keys(values)
-    .filter((name) => !known.includes(name))
-    .flatMap((name) => {
-      const meant = mostSimilar(name.toLowerCase(), unset);
-      if (meant === undefined && used.length > 0) return [];
-      return `the template does not use ${name} from ${file}${meant ? `; did you mean ${meant}?` : ""}`;
-    });
+  const unused = Object.keys(values).filter((name) => !known.includes(name));
+  const warnings = unused.flatMap((name) => {
+    const meant = mostSimilar(name.toLowerCase(), unset);
+    return meant ? `the template does not use ${name} from ${file}; did you mean ${meant}?` : [];
+  });
+  if (used.length === 0 && unused.length > 0)
+    return [warnings[0] ?? `the template uses nothing from ${file}`];
   for (const key of used.flatMap(([name, value]) => inexactKeys(name, value, quoted[name])))
     warnings.push(
       `the number ${key} in ${file} is not printed as it is written; put it in quotes to keep its digits`,
     );
-  for (const [name, value] of isYaml(file) || isJinjaFile(template.source) ? used : [])
-    if (textsIn(value).some((text) => /\{\{\s*[\w("'[]|\{%/.test(text)))
+  const hasTag = (text: string): boolean => /\{\{\s*[\w("'[]|\{%/.test(text);
+  for (const [name, value] of used) {
+    const tagged = taggedTextsIn(value).filter(
+      (one) => hasTag(one.text) && taggedTextsIn(all[name]).includes(one),
+    );
+    if (isJinja ? !isYaml(file) && textsIn(value).some(hasTag) : tagged.length > 0)
       warnings.push(
-        `the tags in ${name} from ${file} are not expanded, unlike in Ansible; specify the final value`,
+        `the tags in ${name} from ${file} are not expanded; that needs a YAML file and a .j2 template`,
       );
-  return { values: Object.fromEntries(used), warnings };
+    else
+      for (const { at } of tagged.filter((one) => !parseValue(one)))
+        warnings.push(
+          `${name} (${at}) is no valid template, so it stays text; write !unsafe before it if that is intended`,
+        );
+  }
+  return warnings;
+}
+
+/** A release that refuses the parameters cannot have rendered the unit. */
+function unlessRefused(render: () => string): string[] {
+  try {
+    return [render()];
+  } catch (error) {
+    if (error instanceof FlotillaError) return [];
+    throw error;
+  }
 }
 
 /** Renders with each release's version of the shipped template and hooks. The user's own files are used as they are now. */
@@ -118,22 +184,17 @@ async function renderEarlier(
   set: Settings,
   typed: readonly string[],
 ): Promise<string[]> {
-  if (isJinjaFile(template.source)) return [];
   const release8 = await readRelease("91beda8");
   return (await readReleases()).flatMap((release) => {
     const text = isShipped ? release[`templates/${template.name}.njk`] : template.text;
     if (text === undefined || layers.some(({ hook }) => hook && release[hook] === undefined)) return [];
     const earlier = parseTemplate(template.source, text);
     const values = layers.map(({ hook, values }) => (hook ? parseToml(release[hook] ?? "") : values));
-    try {
-      const settings = [...values, set].reduce(merge, {});
+    return unlessRefused(() => {
+      const settings = withoutExpansion([...values, set].reduce(merge, {}));
       if (release === release8) return renderAsRelease8(earlier, settings, release);
       return renderTemplate(earlier, settings, release, { typed }).text;
-    } catch (error) {
-      // A release that refuses these parameters cannot have rendered the unit.
-      if (error instanceof FlotillaError) return [];
-      throw error;
-    }
+    });
   });
 }
 
@@ -162,7 +223,9 @@ async function valuesFor({ parameters }: Template, file: string, values: Setting
 
 const isYaml = (file: string): boolean => /\.ya?ml$/i.test(file);
 
-async function parserFor(file: string): Promise<(text: string, quotesInexact: boolean) => unknown> {
+async function parserFor(
+  file: string,
+): Promise<(text: string, quotesInexact: boolean, file: string) => unknown> {
   if (isYaml(file)) return (await import("./yaml-values.ts")).parseYaml;
   const parse = /\.json$/i.test(file) ? JSON.parse : parseToml;
   return (text, quotesInexact) => parse(quotesInexact ? quoteInexactNumbers(text) : text);
@@ -173,8 +236,8 @@ async function readValues(file: string): Promise<{ values: Settings; quoted: Set
   try {
     const text = (await readShipped(file)) ?? readSettings(file);
     const parse = await parserFor(file);
-    const content = parse(text, false);
-    if (isTable(content)) return { values: { ...content }, quoted: parse(text, true) as Settings };
+    const content = parse(text, false, file);
+    if (isTable(content)) return { values: { ...content }, quoted: parse(text, true, file) as Settings };
   } catch (cause) {
     if (cause instanceof FlotillaError) throw cause;
     throw new FlotillaError("template-values-unreadable", `cannot read values from ${file}`, { cause });

@@ -56,6 +56,8 @@ const givingNumbers = words("length count int float sum indexOf");
 
 export const isVariable = (origin: Origin): origin is Variable => typeof origin !== "string";
 
+export const isOptional = ({ uses }: Variable): boolean => uses.some(({ kind }) => kind === "optional");
+
 function itemOf(variable: Variable): Variable {
   variable.item ??= { uses: [] };
   return variable.item;
@@ -66,7 +68,7 @@ const itemsOf = (origins: readonly Origin[]): Origin[] =>
     ? ["string"]
     : origins.filter(isVariable).map(itemOf);
 
-const childrenOf = (node: Node): Node[] =>
+export const childrenOf = (node: Node): Node[] =>
   node.fields.flatMap((field) => node[field]).filter((child): child is Node => !!(child as Node)?.typename);
 
 const pairsOf = ({ children }: Node): [string, Node][] =>

@@ -4,6 +4,8 @@ import { type Assignment, parseUnitFile } from "../core/unit/file.ts";
 import { splitWords } from "../core/unit/values.ts";
 import { isJinjaFile } from "./file-name.ts";
 import { quote, quoteExec } from "./filter.ts";
+import { quoteForShell } from "./language/ansible.ts";
+import { parseSyntax } from "./language/parser.ts";
 import { namesUsedAs } from "./plain.ts";
 import { type Settings, type Template, textsIn } from "./template.ts";
 
@@ -24,13 +26,45 @@ export function escapingWarnings(template: Template, settings: Settings, text: s
             [quote(given), quoteExec(given)].some((one) => /^".*\s/.test(one) && isInQuotes(one, assignment))
           )
             return `${at}: the value of ${name} is quoted twice, so systemd will split it; remove the quotes around it`;
-          const effect = reinterpretation(given, assignment);
-          return effect === undefined || isInOtherValue(given, assignment, settings)
+          // Ansible's quote changes only the apostrophes.
+          const parts = assignment.value.includes(quoteForShell(given)) ? given.split("'") : [given];
+          const [effect] = parts.flatMap((part) => reinterpretation(part, assignment) ?? []);
+          return effect === undefined || (parts.length === 1 && isInOtherValue(given, assignment, settings))
             ? []
             : `${at}: systemd will ${effect} in the value of ${name} in ${assignment.key}=; ${remedyFor(given, assignment, template)}`;
         }),
       ),
     );
+  return [...new Set(warnings)];
+}
+
+/** Warns of a % or $ in text that a filter has changed, so that no value matches it. `printed` has the template's line for each text. */
+export function computedTextWarnings(
+  template: Template,
+  settings: Settings,
+  text: string,
+  printed: ReadonlyMap<string, number>,
+): string[] {
+  const { tokens } = parseSyntax(template.text, template.source);
+  const assignments = assignmentsOf(text);
+  const literals = tokens.filter(({ type }) => type === "string").map(({ value }) => value);
+  const intended = [...literals, ...namesUsedAs(template, "safe").flatMap((name) => textsIn(settings[name]))];
+  const unchanged = [
+    ...textsIn([settings, template.parameters]).flatMap((given) => [given, quoteForShell(given)]),
+    ...tokens.filter(({ type }) => type === "data").map(({ value }) => value.trim()),
+  ];
+  const warnings = [...printed].flatMap(([output, line]) => {
+    const signs = output.replace(/%%|\$\$/g, " ").match(/%[a-zA-Z\d]|\$\{/g);
+    if (!signs || tokens.some(({ value, lineno }) => value === "safe" && lineno + 1 === line)) return [];
+    const sources = [...intended, ...unchanged.filter((one) => output.includes(one))];
+    const unexplained = signs.filter((sign) => !sources.some((one) => one.includes(sign)));
+    return assignments.flatMap(({ key, value }) => {
+      const sign = unexplained.find((one) => one !== "${" || isCommand(key))?.[0];
+      if (!sign || !value.includes(output.trim())) return [];
+      const filter = sign === "%" ? "percent" : "quoteExec";
+      return `line ${line}: systemd will expand the ${sign} that an expression prints in ${key}=; add the filter ${filter}, or safe if that is intended`;
+    });
+  });
   return [...new Set(warnings)];
 }
 

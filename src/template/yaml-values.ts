@@ -1,4 +1,7 @@
-import { isScalar, type Pair, parseDocument, visit } from "yaml";
+import { isMap, isNode, isScalar, type Node, type Pair, Scalar, visit } from "yaml";
+import { FlotillaError } from "../util/error.ts";
+import { parseYamlDocument } from "../util/yaml.ts";
+import { TaggedText } from "./file-values.ts";
 
 /** YAML 1.1 makes booleans and numbers of these, but Ansible does not. */
 const isTextInAnsible = (source: string): boolean =>
@@ -8,14 +11,26 @@ const isTextInAnsible = (source: string): boolean =>
 
 const isMerge = ({ key }: Pair): boolean => isScalar(key) && key.source === "<<";
 
-/** Reads YAML as Ansible does. With `quotesInexact`, the numbers that would be printed differently become strings. */
-export function parseYaml(text: string, quotesInexact: boolean): unknown {
-  const document = parseDocument(text, {
+const isUnsafe = (node: unknown): boolean => isNode(node) && node.tag === "!unsafe";
+
+/**
+ * Reads YAML as Ansible does. With `quotesInexact`, the numbers that would be printed differently become strings. Text with tags
+ * becomes a TaggedText, and a value that cannot be used a FlotillaError.
+ */
+export function parseYaml(text: string, quotesInexact: boolean, file: string): unknown {
+  const { document, lineCounter } = parseYamlDocument(text, {
     version: "1.1",
-    prettyErrors: false,
-    uniqueKeys: false,
-    customTags: (tags) => [...tags, { tag: "!unsafe", resolve: (source: string) => source }],
+    customTags: [
+      ...["!unsafe", "!vault"].map((tag) => ({ tag, resolve: (source: string) => source })),
+      { tag: "!unsafe", collection: "seq" },
+      { tag: "!unsafe", collection: "map" },
+    ],
   });
+  const placeOf = ({ range }: Node): string => `${file}:${lineCounter.linePos(range?.[0] ?? 0).line}`;
+  const unusable = (node: Node, message: string, hint: string): Scalar => {
+    const error = new FlotillaError("template-values-unreadable", message, { at: placeOf(node), hint });
+    return Object.assign(new Scalar(error), node.anchor ? { anchor: node.anchor } : {});
+  };
   const errorAt = (offset: number | undefined, message: string): Error =>
     new Error(`line ${text.slice(0, offset).split("\n").length}: ${message}`);
   const [problem] = [...document.errors, ...document.warnings];
@@ -30,15 +45,28 @@ export function parseYaml(text: string, quotesInexact: boolean): unknown {
     },
   });
   visit(document, {
-    Map(_, { items }) {
+    Map(_, node) {
+      const { items, flow } = node;
+      if (flow && items.some(({ key }) => isMap(key)))
+        return unusable(node, "a value that begins with {{ needs quotes", 'write "{{ NAME }}"');
       // Merged keys come first.
       items.sort((one, other) => Number(isMerge(other)) - Number(isMerge(one)));
+      return undefined;
     },
-    Scalar(_, node) {
+    Scalar(role, node, ancestors) {
+      if (node.tag === "!vault")
+        return unusable(
+          node,
+          "a !vault value cannot be decrypted",
+          "override it in a later file, or with --set",
+        );
       const { value, source = "" } = node;
       const isInexact = typeof value === "number" && String(value) !== source;
       if (value instanceof Date || isTextInAnsible(source) || (quotesInexact && isInexact))
         node.value = source;
+      if (role !== "key" && /\{[{%#]/.test(source) && ![...ancestors, node].some(isUnsafe))
+        node.value = new TaggedText(source, placeOf(node));
+      return undefined;
     },
   });
   return document.toJS() ?? {};

@@ -122,6 +122,35 @@ test("a corrected expression restarts nothing, and does not hide later changes",
   assert.match(units.get("a.service").text, "User=db");
 });
 
+for (const [suffix, stamp, off] of [
+  ["njk", "\n# Rendered by Flotilla 0.9 or later\n", "no"],
+  ["j2", "", "{{ 1 == 2 }}"],
+])
+  test(`a unit that 0.9.0 rendered from a .${suffix} file changes only on request`, async ({
+    cluster,
+    units,
+    run,
+    write,
+  }) => {
+    const unit = (word) => `[Service]\nExecStart=/bin/a ${word}\n`;
+    const apply = async (open, options = "") => {
+      write({
+        [`d/a.service.${suffix}`]: unit('{{ "open" if open else "closed" }}'),
+        "d/v.yml": `open: "${open}"`,
+        "d/flotilla.toml": `[[render]]\ntemplate = "a.service.${suffix}"\nvalues = "v.yml"`,
+      });
+      await run(0, `apply d${options}`);
+      return units.get("a.service").text;
+    };
+    const released = unit("open") + stamp;
+    await cluster.start({ "a.service": released });
+    assert.equal([await apply("yes"), await apply(off)], [released, released]);
+    assert.match(await run(0, `start d/a.service.${suffix} --values d/v.yml`), note);
+    assert.match(await apply(off, " --rerender"), "closed");
+    assert.match(await apply("yes"), "open");
+    assert.match(await apply(off), "closed");
+  });
+
 test("apply renders only the .j2 files that flotilla.toml names", async ({ units, run, write }) => {
   write({
     "d/sub/a.service.j2": "[Service]\nExecStart=/bin/a {{ n }}\n",
@@ -132,7 +161,7 @@ test("apply renders only the .j2 files that flotilla.toml names", async ({ units
   await run(0, "apply d");
   assert.equal(
     [...units.values()].map(({ text }) => text),
-    ["[Service]\nExecStart=/bin/a 5\n"],
+    ["[Service]\nExecStart=/bin/a 5\n\n# Rendered by Flotilla 0.10 or later\n"],
   );
 });
 

@@ -47,7 +47,7 @@ const l = [
 for (const [body, given, jinja, nunjucks = jinja] of [
   ['{{ u if not u == "root" }}', ["u=web"], "web"],
   ["{{ n * 3 // 4 }} {{ -n % 5 }} {{ 1 if 1 < n < 3 else 0 }}", ["n=2048"], "1536 2 0"],
-  ["{{ 1 if a or b else 0 }}", { a: [], b: {} }, "0"],
+  ["{{ 1 if a or b else 0 }}", { a: [], b: {} }, "0", /^0 ! an empty table in b/],
   ["{% for k in t %}{{ k }}{% endfor %}", { t }, "ab"],
   ["{% for k, v in t.items() %}{{ k }}{{ v }}{% endfor %}", { t }, "a1b2"],
   ['{{ "%02d" % n }}{{ "-%s" % s }}', ["n=3", "s=x"], "03-x"],
@@ -79,8 +79,33 @@ for (const [body, given, jinja, nunjucks = jinja] of [
   ["{% set l = [1] %}{% set _ = l.append(2) %}{{ l.pop(0) }}{{ l[-1] }}{{ s[1:] }}", { s: "ab" }, "12b"],
   ["{{ y }} {{ 1 if a else 0 }} {{ d }} {{ e }}", "y: n\na: no\nd: 2026-01-02\ne: 1e3", "n 0 2026-01-02 1e3"],
   ["{{ a }}", "a: 2.0", "2.0", /^2 ! the number a/],
-  ["{{ a }}", "a: '{{b}}'", /not expanded/],
-  ["{{ a }}", "a: !vault x", /^refused cannot read values.*line 1.*!vault/],
+  [
+    "{{ a }}",
+    "a: '{{b}}'",
+    /^refused 2: in a \(.*v.yml:1\): b has no value.*!unsafe/,
+    /^{{b}} ! .*not expanded/,
+  ],
+  ["{{ a }}", "a: !vault x", /^refused .*v.yml:1.*!vault/],
+  ["{{ a }}", "b: 1\na: {{ b }}", /^refused .*v.yml:2.*needs quotes/],
+  ["{{ a }}", 'a: 1\nb: !vault x\nc: {{ a }}\nd: "{{\n  lookup()\n}}"', "1"],
+  ["a", "b: 1\nc: 2", /^a ! the template uses nothing from \S+$/],
+  ["{{ a }}{{ b }}{{ c | d(1) }}", {}, /also without a value: b$/],
+  ["{{ 1 if a == true else 0 }}", { a: "yes" }, "0", "1"],
+  ["{{ 1 if a | default(false) else 0 }}", { a: "no" }, "1", /^0 ! a is quoted/],
+  ["{{ 1 if b and a else 0 }}", { a: "no", b: true }, "1", /^0 ! a is quoted/],
+  ["{{ 1 if a == false else 0 }}", { a: "false" }, "0", /^1 ! a is quoted/],
+  ["{{ 1 if a == true else 0 }} {{ a }}", { a: "yes" }, "0 yes", /^0 yes ! a is quoted, and counts as text/],
+  ["{{ a | urlencode }} %h", { a: "a@b" }, /^a%40b %h ! line 2: systemd will expand the %/],
+  ["{{ a | upper }}", { a: "a%h" }, /^A%H ! line 2: systemd will expand the %/],
+  ["{{ a | urlencode | percent }} {{ b | d('%h') }}", { a: "a@b" }, "a%%40b %h"],
+  ["{{ a | urlencode | safe }}", { a: "a@b" }, "a%40b"],
+  [
+    "{{ a | quote }}",
+    { a: "it's%here" },
+    /^[^!]+![^!]+expand the % in the value of a[^!]+$/,
+    '"it\'s%%here"',
+  ],
+  ["{{ a | quoteExec }}", { a: "x\nUser=root" }, '"x\\nUser=root"', /^refused .*line break/],
   ["{{ t | join }}", "t: {9: a, 1: b}", /^19 ! line 2: keys that are numbers/],
   ['{{ "/srv/" ~ t.typo }}', { t }, /^refused 2: t.typo does not exist/],
   ["a\nB={{ 1 | shout }}", {}, /^refused 3: filter not found: shout/],
@@ -181,6 +206,58 @@ for (const [body, given, jinja, nunjucks = jinja] of [
   check("j2", body, given, jinja);
   check("njk", body, given, nunjucks);
 }
+
+// Values that refer to others. The results are those of ansible-core 2.14.
+const others = 'n: 80\nz: ~\nl: [x]\nu: !unsafe ["{{ n }}"]\nhome: "/{{ n }}"\nlost: "{{ typo }}"\n';
+for (const [value, expected] of [
+  ['"{{ home }}/store"', '"/80/store"'],
+  ['[{k: "{{ n }}"}, "{{ z }}", "{{ n + 1 }}", "{{ n == 1 }}"]', '[{"k": 80}, null, "81", false]'],
+  ["|\n  {{ l + l }}\n", '["x", "x"]'],
+  [">\n  {{ n }} x\n", '"80 x\\n"'],
+  ['"{% if z %}True{% else %}False{% endif %}"', "false"],
+  [`"[{% for one in l %}'{{ one }}', {% endfor %}]"`, '["x"]'],
+  ['"[{{ l[0] }}]"', '"[x]"'],
+  ['"{{ [n] | to_json }}"', '"[80]"'],
+  [`'{{ "ab" | regex_replace("(a)", "\\1\\1") }}'`, '"aab"'],
+  ['"[0{{ n }}]"', '"[080]"'],
+  ['"{{ u[0] }}"', '"{{ n }}"'],
+  ['"{{ lost | default(1) }}"', '"1"'],
+  ['["{% set _ = l.append(1) %}{{ l }}", "{{ l }}"]', '[["x", 1], ["x"]]'],
+])
+  check("j2", "a\n# {{ a | to_json }}", `${others}a: ${value}`, `a\n# ${expected}`);
+
+const doublings = Array.from({ length: 40 }, (_, n) => `v${n}: "{{ v${n + 1} }}{{ v${n + 1} }}"\n`).join("");
+for (const [body, given, expected] of [
+  ["{{ a }} {{ b }}", "a: '{{.Name}}'\nb: '{{json .Config}}'", /^{{.Name}} {{json .Config}}/],
+  ["{{ a }}", "a: '{{b'", /^{{b ! a .* is no valid template/],
+  ["{{ a }}", ["a={{b}}"], "{{b}}"],
+  ["{{ a }}", { a: "{{b}}" }, /^{{b}} ! .*not expanded/],
+  ["{{ a | d(1) }}", "a: '{{ b }}'\nb: '{{ a }}'", /^refused 2: in b \(.*:2\): .*a -> b -> a/],
+  ["{{ a.k is defined }}", "a: {k: '{{ lookup() }}'}", /^refused 2: in a .*not found: lookup/],
+  ["{{ a | join }}", "a: [x, '{{ b }}']", /^refused 2: in a .*b has no value/],
+  ["{{ a.k if true else b }}", "a: {k: 1, j: '{{ b }}'}\nb: '{{ lookup() }}'", "1"],
+  ["{{ a }}", "a: 'x{{ b }}'\nb: '%h'", /^x%h ! .*expand the % in the value of a/],
+  ["{{ v0 }}", `${doublings}v40: x`, /^refused 2: in v\d+ .*256 KiB/],
+])
+  check("j2", body, given, expected);
+
+test("a value sees later files and --set, also for a declared parameter", async () => {
+  const matter = '{#---\nsummary = ""\nparameters.a = { type = "string", meaning = "" }\n---#}\n';
+  const files = [file("1.yml", "a: '{{ b }}{{ c }}{{ 1 if d }}'\nb: 1"), file("2.toml", "b = 2")];
+  for (const start of ["", matter]) {
+    const template = file("a.service.j2", `${start}${head}{{ a }}\n`);
+    const { text, warnings } = await renderArgument(template, ["c={{b}}", "d=no"], files);
+    assert.equal([text, warnings], [`${head}2{{b}}\n`, []]);
+    assert.match(await renderArgument(template, [], files).catch(describeError), "c has no value");
+  }
+});
+
+test("a drop-in is refused as such", async () => {
+  assert.match(
+    await renderArgument(file("a.conf.j2", "[Unit]\n"), []).catch(describeError),
+    "drop-ins cannot",
+  );
+});
 
 test("the first line of a .j2 file can set its options", async () => {
   const text = "#jinja2: lstrip_blocks: True\n[Unit]\n  {% if 1 %}\nA=1\n  {%+ endif %}B=2\n";

@@ -13,10 +13,10 @@ export interface UnitArgument {
   readonly template: { readonly name: string; readonly path: string } | undefined;
   /** The unit that a unit template (.njk) was rendered to. */
   readonly rendered?: string;
-  /** The template is the user's own .njk file. */
+  /** The template is the user's own file. */
   readonly isOwnTemplate?: boolean;
-  /** The texts that earlier releases rendered from the same arguments. */
-  readonly earlier?: () => Promise<string[]>;
+  /** The texts that earlier releases rendered from the same arguments, or only that of 0.9.0. */
+  readonly earlier?: (isOnlyRelease9?: boolean) => Promise<string[]>;
 }
 
 export interface TemplateSettings {
@@ -94,7 +94,7 @@ export async function renderUnitArgument(
     template: undefined,
     rendered: text,
     earlier,
-    isOwnTemplate: !shipped && !isJinjaFile(argument),
+    isOwnTemplate: !shipped,
   };
 }
 

@@ -17,8 +17,8 @@ import { withEarlierHashes, withoutEarlierHashes } from "../units/earlier-render
 import { readText } from "../units/local-unit.ts";
 
 const filterHelp = `
-Filters that keep systemd from reinterpreting a value, as in {{ password | quote }}:
-  quote              one word, for Environment= and lists of paths; in a .j2 file, one word for a shell
+Filters that keep systemd from reinterpreting a value, as in {{ password | quoteExec }}:
+  quote              one word, for Environment= and lists of paths; in a .j2 file, one word for a shell, with % unescaped
   quoteExec          one argument of ExecStart= and other commands
   environment        NAME=value, or a list of these, for Environment=
   percent            text that is not split into words, as in Description=
@@ -55,7 +55,13 @@ async function printExplanation(template: Template, argument: string): Promise<v
     `${name}: ${template.isPlain ? "no front matter; its parameters are the variables that it uses" : summary}`,
   );
   print(`renders ${unit}, from ${source}`);
-  if (template.isPlain) return;
+  if (template.isPlain) {
+    const { namesUsedAs, variablesOf } = await import("../../template/plain.ts");
+    const optional = namesUsedAs(template, "optional");
+    for (const variable of variablesOf(template).keys())
+      print(`  ${variable}${optional.includes(variable) ? " (optional)" : ""}`);
+    return;
+  }
   if (needs !== undefined) print(`needs ${needs}`);
   for (const [parameter, { type, default: value, meaning }] of Object.entries(parameters)) {
     const standard = value === undefined ? "required" : `default ${JSON.stringify(value)}`;

@@ -14,21 +14,26 @@ import { type LocalUnit, readLocalUnit, readText } from "./local-unit.ts";
 const hashOf = (text: string): string => unitHash(parseUnitFile(text, "unit file")).slice(0, 12);
 const marker = (text: string): string => `# Flotilla rendering ${hashOf(text)} supersedes `;
 
-const STAMP = "\n# Rendered by Flotilla 0.9 or later\n";
+const STAMP = "\n# Rendered by Flotilla 0.10 or later\n";
+const RELEASE_9_STAMP = "\n# Rendered by Flotilla 0.9 or later\n";
 
 /**
  * The text to submit for a user's template. Earlier releases computed some expressions wrongly, so their rendering of new values can
  * equal today's rendering of the old ones. A comment rules this out for the next change. An unchanged unit does not get it.
  */
-export const withStamp = (text: string, inCluster: string | undefined): string =>
-  text === inCluster ? text : text.replace(/\n?$/, "\n") + STAMP;
+export function withStamp(text: string, inCluster: string | undefined): string {
+  const lines = text.replace(/\n?$/, "\n");
+  return inCluster === text || inCluster === lines + RELEASE_9_STAMP ? inCluster : lines + STAMP;
+}
 
 /** Other commands than `apply` add no such comment, but keep it. */
 export const withKeptStamp = (
   { rendered, isOwnTemplate }: UnitArgument,
   inCluster = "",
 ): string | undefined =>
-  rendered && isOwnTemplate && inCluster.endsWith(STAMP) ? withStamp(rendered, inCluster) : rendered;
+  rendered && isOwnTemplate && [STAMP, RELEASE_9_STAMP].some((stamp) => inCluster.endsWith(stamp))
+    ? withStamp(rendered, inCluster)
+    : rendered;
 
 /** Whether the cluster's text differs from the local text only because an earlier release rendered or shipped it. */
 export async function isEarlierRendering(
@@ -38,6 +43,8 @@ export async function isEarlierRendering(
 ): Promise<boolean> {
   if (local === inCluster || inCluster.endsWith(STAMP)) return false;
   const hash = hashOf(inCluster);
+  if (inCluster.endsWith(RELEASE_9_STAMP))
+    return hash !== hashOf(local) && ((await earlier?.(true)) ?? []).map(hashOf).includes(hash);
   if (hash === hashOf(local))
     return !hasSameValues(local, inCluster) && ((await earlier?.()) ?? []).includes(inCluster);
   if (hash === hashOf(withoutMembership(local))) return true;

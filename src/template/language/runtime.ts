@@ -28,6 +28,7 @@ import {
   stringOf,
   tableOf,
   tuple,
+  unlessFailed,
 } from "./values.ts";
 
 export interface Scope {
@@ -182,11 +183,11 @@ export class Runtime implements Dialect {
 
   variable(scope: Scope, name: string): unknown {
     const value = this.find(scope, name);
-    return value === undefined ? this.undefinedVariable(name) : value;
+    return value === undefined ? this.undefinedVariable(name) : unlessFailed(value);
   }
 
   member(target: unknown, given: unknown, label: string): unknown {
-    if (target instanceof Missing) return target;
+    if (target instanceof Missing) return unlessFailed(target);
     const key = required(given);
     let value: unknown;
     if (isSequence(target) && isNumber(key) && !isFloat(key))
@@ -196,7 +197,7 @@ export class Runtime implements Dialect {
     else if (isSequence(target) && key === "length") refuse(`${label} is JavaScript`, "write | length");
     else if (isKey(key) && own(methodsOf(this, target), String(key)))
       refuse(`${label} is a method`, "add parentheses, or test the type with is string");
-    return value === undefined ? new Missing(label) : value;
+    return value === undefined ? new Missing(label) : unlessFailed(value);
   }
 
   slice(target: unknown, bounds: unknown[]): unknown {
@@ -223,14 +224,14 @@ export class Runtime implements Dialect {
     if (own(systemdFilters, name)) return this.systemdFilter(name, [input, ...args]);
     const filter =
       own(this.filters, name) ?? this.notFound("filter", name, { ...this.filters, ...systemdFilters });
-    if (/^(d|default|ternary)$/.test(name)) return invoke(name, filter, input, args);
+    if (/^(d|default|ternary)$/.test(name)) return invoke(name, filter, unlessFailed(input), args);
     return invoke(name, filter, name === "length" ? input : this.inOrder(required(input)), args);
   }
 
   test(name: string, [input, ...args]: unknown[]): boolean {
     const test = own(this.tests, name) ?? this.notFound("test", name, this.tests);
     if (/^(iterable|sequence|callable)$/.test(name) && input instanceof Missing) throw input.error;
-    return invoke(name, test, input, args) === true;
+    return invoke(name, test, unlessFailed(input), args) === true;
   }
 
   callee(scope: Scope, name: string): unknown {

@@ -30,10 +30,18 @@ export class Missing {
 
   get error(): FlotillaError {
     if (typeof this.#cause !== "string") return this.#cause();
-    return new FlotillaError("template-render", `${this.#cause} does not exist`, {
+    return new FlotillaError("template-key-undefined", `${this.#cause} does not exist`, {
       hint: "check the spelling; if it is optional, add | default(VALUE), or test it with is defined",
     });
   }
+}
+
+/** A value of a file that could not be computed. Even `default` and `is defined` report its error. */
+export class Failed extends Missing {}
+
+export function unlessFailed(value: unknown): unknown {
+  if (value instanceof Failed) throw value.error;
+  return value;
 }
 
 /** Returns the value. @throws FlotillaError if it is missing */

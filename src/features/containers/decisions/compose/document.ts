@@ -1,16 +1,6 @@
-import {
-  type Document,
-  isAlias,
-  isMap,
-  isScalar,
-  isSeq,
-  Lexer,
-  LineCounter,
-  type ParsedNode,
-  parseDocument,
-  visit,
-} from "yaml";
+import { type Document, isAlias, isMap, isScalar, isSeq, type ParsedNode, visit } from "yaml";
 import { describeLookalike } from "../../../../util/lookalike.ts";
+import { parseYamlDocument } from "../../../../util/yaml.ts";
 import type { Findings } from "./findings.ts";
 
 /** A YAML value with its file and line. Scalars are never converted: `0123`, `no` and `22:22` stay as they are written. */
@@ -51,8 +41,7 @@ class Refusal extends Error {
 /** Parses a YAML file, and expands its aliases and merge keys. Undefined after an error. */
 export function parseYaml(text: string, file: string, findings: Findings): Node | undefined {
   try {
-    const strict = parseStrictly(text);
-    const { document, lineCounter } = parseLeniently(text, strict) ?? strict;
+    const { document, lineCounter } = parseYamlDocument(text, { schema: "failsafe" });
     const placeOf = (offset: number): string => `${file}:${Math.max(1, lineCounter.linePos(offset).line)}`;
     warnOfLookalikes(document, text, placeOf, findings);
     const [error] = document.errors;
@@ -86,62 +75,6 @@ function warnOfLookalikes(
       if (space) findings.warn({ at: placeOf(range[0]) }, describeLookalike(space));
     },
   });
-}
-
-interface Parsed {
-  readonly document: Document.Parsed;
-  readonly lineCounter: LineCounter;
-}
-
-function parseStrictly(text: string): Parsed {
-  const lineCounter = new LineCounter();
-  // The library would quote the source in its errors, and takes quadratic time to find duplicate keys.
-  const options = { lineCounter, schema: "failsafe", prettyErrors: false, uniqueKeys: false } as const;
-  return { document: parseDocument(text, options), lineCounter };
-}
-
-/** The quoted string or the collection in brackets with which a text begins. Empty if a bracket is not closed. */
-function leadingValue(text: string): string {
-  let [length, depth] = [0, 0];
-  for (const token of new Lexer().lex(text)) {
-    // The lexer also emits markers that are not in the text.
-    if (!text.startsWith(token, length)) continue;
-    length += token.length;
-    if (token === "[" || token === "{") depth++;
-    if (token === "]" || token === "}") depth--;
-    if (depth === 0) return text.slice(0, length);
-  }
-  return "";
-}
-
-/**
- * Unlike YAML, Compose lets the lines within quotes or brackets begin in any column. This indents one such value after another,
- * which changes neither values nor line numbers. Undefined if errors remain.
- */
-function parseLeniently(
-  text: string,
-  parsed: Parsed,
-  done = -1,
-  room: number = 2 * limits.bytes,
-): Parsed | undefined {
-  const { document, lineCounter } = parsed;
-  const [error] = document.errors;
-  if (!error) return parsed;
-  let start = text.length;
-  visit(document, {
-    Value: (_, node) => {
-      if (!(isScalar(node) ? node.type?.startsWith("QUOTE") : node.flow)) return undefined;
-      if (node.range && node.range[0] < error.pos[0]) start = node.range[0];
-      return visit.SKIP;
-    },
-  });
-  const lines = start > done ? leadingValue(text.slice(start)).split("\n") : [];
-  const { col } = lineCounter.linePos(start);
-  const left = room - text.length - lines.length * col;
-  if (lines.length < 2 || left < 0) return undefined;
-  const next =
-    text.slice(0, start) + lines.join(`\n${" ".repeat(col)}`) + text.slice(start + lines.join("\n").length);
-  return parseLeniently(next, parseStrictly(next), start, left);
 }
 
 const tooDeep = `values are nested more than ${limits.depth} levels deep`;
