@@ -36,7 +36,7 @@ export const slowFiles = inFolder(
   "test",
   `cli/transcript core/leader/requests/large-submissions daemon/alone install page/browser template/parameters-stay-text
   template/jinja-reference tools/demo/demo tools/help
-  template/caddy-certificates features/proxy/dns-records features/diagnosis/check-output released/commands`,
+  template/caddy-certificates features/proxy/dns-records features/diagnosis/check-output released/commands released/inputs`,
 );
 
 /** The beginnings of the paths of the client's tests, which also run on macOS. */

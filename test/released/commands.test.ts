@@ -1,27 +1,16 @@
-import { execFileSync, spawn, spawnSync } from "node:child_process";
-import { copyFileSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { execFileSync, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
-import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { buildClient, runClient } from "../cli/flotillactl.ts";
-import { skipFileIf } from "../needs.ts";
 import { latest } from "./release.ts";
+import { checkOutLatest, root } from "./source.ts";
 
 // The client and the leader of the latest release, built from git, and those of this version answer the same read-only commands about
 // the recorded cluster. A difference would break a script.
 
-const root = fileURLToPath(new URL("../..", import.meta.url));
-const source = spawnSync("git", ["archive", latest.commit], { cwd: root, maxBuffer: 2 ** 27 });
-skipFileIf(source.status === 0 ? undefined : `the git history lacks commit ${latest.commit}`);
-
 const SERVER = "test/released/serve-snapshot.ts";
-const release = mkdtempSync(`${tmpdir()}/flotilla-release-`);
-process.once("exit", () => rmSync(release, { recursive: true }));
-execFileSync("tar", ["-x", "-C", release], { input: source.stdout });
-symlinkSync(`${root}node_modules`, `${release}/node_modules`);
-copyFileSync(root + SERVER, `${release}/${SERVER}`);
+const release = checkOutLatest(SERVER);
 execFileSync(process.execPath, ["src/build/bundle.mjs"], { cwd: release });
 
 async function serve(cwd: string): Promise<string> {

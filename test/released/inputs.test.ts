@@ -1,0 +1,193 @@
+// The latest release and this version read the same generated templates and values, and the same edits of the file of `init`.
+// Every difference is printed with its reason, and one without a reason fails. FLOTILLA_SEED selects other inputs.
+import { execFileSync } from "node:child_process";
+import { isDeepStrictEqual } from "node:util";
+import fc from "fast-check";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { generate, seed, values } from "../template/grammar.ts";
+import { checkOutLatest, root } from "./source.ts";
+
+const PROGRAM = "test/released/read-inputs.ts";
+const release = checkOutLatest(PROGRAM);
+
+function outcomesIn(cwd: string, inputs: readonly object[]) {
+  const args = ["--import", "tsx", PROGRAM, release, ...(cwd === root ? ["--recognize"] : [])];
+  const options = { cwd, input: JSON.stringify(inputs), encoding: "utf8", maxBuffer: 2 ** 27 } as const;
+  return JSON.parse(execFileSync(process.execPath, args, options));
+}
+
+const sample = (fields, numRuns: number) => fc.sample(fc.record(fields), { seed, numRuns, unbiased: true });
+const listOf = (text: string): string[] => text.split(/;\s+/);
+
+const uses =
+  listOf(`{{ a }}; {% if a %}on{% endif %}; {% if not a %}off{% endif %}; {{ 1 if a else 2 }}; {{ a == true }};
+  {{ a != false }}; {{ 1 if a | default(false) else 2 }}; {{ 1 if b and a else 2 }}; {{ a or "other" }}; {{ a == "no" }}; {{ a | bool }};
+  {% if a %}-a {{ a }}{% endif %}; {{ a + 1 }}; {{ a + b }}; {{ a * 2 }}; {{ a > b }}; {{ a ~ b }}; {{ a | int }}; {{ a is string }};
+  {% for x in a %}-{{ x }} {% endfor %}; {{ a | join(",") }}; {{ a | length }}; {{ a.k | default(1) }}; {{ a | quote }}; {{ a | quoteExec }}`);
+const spellings =
+  listOf(`"yes"; "no"; "true"; "false"; "0"; "1"; "8000"; "1.10"; ""; "a b%h"; "a\\nb"; true; false; no; 0; 8000; 1.10; 2.0;
+  0755; null; []; ["x", "y"]; {}; {"k": 2}; "{{ b }}/x"; "{{ b == 8 }}"; "{{ [b] }}"; "{{ c }}"; "{{.Name}}"; !unsafe "{{ b }}"`);
+const formats = {
+  yml: (a: string) => `a: ${a}\nb: "7"\n`,
+  toml: (a: string) => `a = ${a.replace(":", " =")}\nb = "7"\n`,
+  json: (a: string) => `{"a": ${a}, "b": "7"}`,
+  set: (a: string) => `a=${a.replaceAll('"', "")}\nb=7`,
+};
+const withValue = (input, a: string) => ({ ...input, a, values: formats[input.format](a) });
+
+const templates = [
+  ...["njk", "j2"].flatMap((suffix) =>
+    uses.flatMap((body) => spellings.map((a) => withValue({ suffix, body, format: "yml" }, a))),
+  ),
+  ...sample(
+    {
+      suffix: fc.constantFrom("njk", "j2"),
+      body: fc
+        .array(fc.constantFrom(...uses), { minLength: 1, maxLength: 2 })
+        .map((parts) => `${parts.join(" ")} {{ b }}`),
+      format: fc.constantFrom(...Object.keys(formats)),
+      a: fc.constantFrom(...spellings),
+    },
+    800,
+  ).map((input) => withValue(input, input.a)),
+  ...[...generate("{{ <any> }}", 2, 200), ...generate("<statement>", 2, 50)].flatMap((body) =>
+    ["njk", "j2"].map((suffix) => ({ suffix, body, format: "json", values: JSON.stringify(values) })),
+  ),
+];
+
+const append = (text: string): string[] => ["$", `\n${text}\n`];
+const prepend = (text: string): string[] => ["^", `${text}\n`];
+const edits = [
+  append("[lease]\nttl_ms = 20000"),
+  append('[lease]\nfailover_delay = "30s"'),
+  append('[[machine]]\nname = "extra"\naddress = "192.0.2.99"'),
+  append('[webhook]\nurl = "https://hooks.example.test/a"'),
+  append('metadata = { rack = "a" }'),
+  prepend('lease.failover_delay = "1m"'),
+  prepend("lease.ttl_ms = 20000"),
+  prepend("# A comment"),
+  ["(?<=ttl_ms = )\\d+", "12000"],
+  ["\nlease\\..*", ""],
+  ["\npool.*", ""],
+  ["\n#.*", ""],
+  ["\nhost_key.*", ""],
+  ["\npackages = \\[", '$&"curl", '],
+  ["\n\\[ssh\\]", '$&\njump = "gate"'],
+  ['"root"', '"ops"'],
+  ['"missing"', '"always"'],
+  ["\n", "\r\n"],
+];
+const clusterFiles = sample(
+  {
+    count: fc.constantFrom(1, 2, 3, 5),
+    size: fc.constantFrom("8G", null),
+    edits: fc.subarray(edits, { maxLength: 3 }),
+  },
+  200,
+);
+
+const flags = {
+  '"yes"': "true",
+  '"no"': "false",
+  '"true"': "true",
+  '"false"': "false",
+  '"1"': "1",
+  '"0"': "0",
+};
+const expansions = { '"{{ b }}/x"': '"7/x"', '"{{ b == 8 }}"': "false", '"{{ [b] }}"': '["7"]' };
+const isExpanded = ({ suffix, format }): boolean => suffix === "j2" && format === "yml";
+
+/**
+ * The intended differences; empty the list after a release. `equivalent` gives an input for which the release has today's result.
+ * Where there is none, `explains` judges the two outcomes.
+ */
+const reasons = [
+  {
+    text: "a quoted yes or no that a .njk file tests is a flag, as in 0.8.0",
+    equivalent: (input) =>
+      input.suffix === "njk" && input.format !== "set" && flags[input.a] && withValue(input, flags[input.a]),
+  },
+  {
+    text: "a .j2 file expands the values of YAML files",
+    equivalent: (input) => isExpanded(input) && expansions[input.a] && withValue(input, expansions[input.a]),
+  },
+  {
+    text: "a value that refers to an undefined variable is undefined",
+    equivalent: (input) => isExpanded(input) && input.a === '"{{ c }}"' && { ...input, values: 'b: "7"' },
+  },
+  {
+    text: "the filters for systemd escape a line break",
+    explains: ({ body = "" }, former, now) =>
+      former.error && body.includes("quoteExec") && now.result?.includes('"a\\nb"'),
+  },
+  {
+    text: "the lease can be set again in the file of init, as in 0.8.0",
+    explains: ({ edits = [] }, former, now) =>
+      /redefine/.test(former.error) && edits.join().includes("lease") && now.result,
+  },
+  {
+    text: "init makes the second of two machines a member too",
+    explains: ({ count }, { result }, now) =>
+      count === 2 &&
+      result &&
+      isSame(
+        {
+          result: { ...result, machines: result.machines.with(1, { ...result.machines[1], isMember: true }) },
+        },
+        now,
+      ),
+  },
+];
+
+const inputs = [...templates, ...clusterFiles];
+const equivalents = inputs.map((input) => reasons.map(({ equivalent }) => equivalent?.(input)));
+const asked = [...inputs, ...equivalents.flat().filter(Boolean)];
+const formerly = new Map(outcomesIn(release, asked).map((outcome, index) => [asked[index], outcome]));
+const accepted = clusterFiles.filter((input) => formerly.get(input).result);
+const today = outcomesIn(root, [
+  ...inputs,
+  ...accepted.map((input) => ({ ...input, original: formerly.get(input).written })),
+]);
+const isSame = (one, other): boolean => isDeepStrictEqual(one.result, other.result);
+
+test("most inputs are valid", () => {
+  for (const list of [templates, clusterFiles])
+    assert.ok(list.filter((input) => formerly.get(input).result).length > list.length / 2);
+});
+
+test("every difference has a reason", () => {
+  const differences = inputs.flatMap((input, index) => {
+    const [former, now] = [formerly.get(input), today[index]];
+    if (isSame(former, now)) return [];
+    const reason = reasons.find(({ explains }, position) => {
+      const equivalent = equivalents[index][position];
+      return equivalent ? isSame(formerly.get(equivalent), now) : explains?.(input, former, now);
+    });
+    return { reason, input, former: former.result ?? former.error, now: now.result ?? now.error };
+  });
+  for (const one of reasons) {
+    const explained = differences.filter(({ reason }) => reason === one);
+    console.log(`\n${explained.length} of ${inputs.length} differ because ${one.text}:`);
+    for (const { input } of explained) console.log(`  ${JSON.stringify(input)}`);
+  }
+  assert.equal(
+    differences.filter(({ reason }) => !reason).map((one) => JSON.stringify(one)),
+    [],
+  );
+});
+
+test("every unit that the release rendered differently is recognized, so that apply keeps it", () => {
+  for (const [index, input] of templates.entries()) {
+    const former = formerly.get(input).result;
+    const { result, recognized } = today[index];
+    if (former && result) assert.ok([result, ...recognized].includes(former), JSON.stringify(input));
+  }
+});
+
+test("an edited file of the release's init keeps its meaning", () => {
+  for (const [index, input] of accepted.entries())
+    assert.equal(today[inputs.length + index], formerly.get(input), JSON.stringify(input));
+});
+
+test.run();

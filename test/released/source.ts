@@ -1,0 +1,20 @@
+import { execFileSync, spawnSync } from "node:child_process";
+import { copyFileSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { fileURLToPath } from "node:url";
+import { skipFileIf } from "../needs.ts";
+import { latest } from "./release.ts";
+
+export const root = fileURLToPath(new URL("../..", import.meta.url));
+
+/** Returns a temporary checkout of the latest release, with today's libraries and today's version of `program`. */
+export function checkOutLatest(program: string): string {
+  const source = spawnSync("git", ["archive", latest.commit], { cwd: root, maxBuffer: 2 ** 27 });
+  skipFileIf(source.status === 0 ? undefined : `the git history lacks commit ${latest.commit}`);
+  const release = mkdtempSync(`${tmpdir()}/flotilla-release-`);
+  process.once("exit", () => rmSync(release, { recursive: true }));
+  execFileSync("tar", ["-x", "-C", release], { input: source.stdout });
+  symlinkSync(`${root}node_modules`, `${release}/node_modules`);
+  copyFileSync(root + program, `${release}/${program}`);
+  return release;
+}
