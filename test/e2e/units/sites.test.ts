@@ -29,7 +29,8 @@ test("status names the host, the machines and Caddy's reason, and remains succes
     "Route=web.example.test",
   );
   writeProxy(`issuer = "https://127.0.0.1:9/directory"`);
-  const { stderr } = await ctl(["apply", directory]);
+  const { code, stderr } = await ctl(["apply", directory]);
+  assert.is(code, 0, stderr);
   assert.is(stderr.match(/in plain text.*port 8080 bypasses/g)?.length, 1, stderr);
   await waitUntil(LIMIT_MS, "status warns", async () =>
     (await expect("cluster", "status")).includes("for visitors"),
@@ -63,7 +64,7 @@ test("with a dead machine, that change stops nothing until the death is confirme
   for (const command of ["diff", "apply"])
     assert.match((await refused(command, directory)).stderr, /not stopped.*confirm-dead/s);
   assert.is(await invocation(), before);
-  await expect("machine", "confirm-dead", victim.address, "--yes");
+  await expect("machine", "confirm-dead", victim.address, "--confirm", victim.address);
   await applyProxy(single);
 });
 

@@ -4,14 +4,18 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { type Client, createClient } from "../../../src/api/client/client.ts";
 import { askForStatus } from "../../../src/cli/commands/cluster.ts";
+import { listeningAddress } from "../../../src/features/proxy/decisions/sites.ts";
 import { tryHandshake } from "../../../src/features/proxy/scripts/sites.ts";
 import { describeReady } from "../../../src/features/readiness/commands/ready.ts";
+import { findTemplate } from "../../../src/template/find.ts";
+import { renderTemplate } from "../../../src/template/render.ts";
 import { systemClock } from "../../../src/util/clock.ts";
 import { type ServedCluster, served } from "../../api/served.ts";
 import { DAY_MS, pemFor } from "./pem.ts";
 
 const plain = "[Service]\nExecStart=/bin/app\n[X-Flotilla]\n";
-const proxy = { "ingress.service": `${plain}Proxy=shared\nPort=https:443\n[X-Fleet]\nGlobal=yes\n` };
+const template = await findTemplate("caddy.service");
+const proxy = { "ingress.service": renderTemplate(template, {}).text };
 const routed = (route, port = 8000) => `${plain}Port=http:${port}\nRoute=${route}\n`;
 
 let cluster: ServedCluster;
@@ -48,6 +52,16 @@ test("a name has one warning while it lacks a proxy or a certificate, or nears e
   const nowMs = cluster.clock.wall();
   link.tryHandshake = async () => ({ validFromMs: nowMs - 80 * DAY_MS, validToMs: nowMs + 10 * DAY_MS });
   assert.match(await problemsAfter(61_000), /will soon fail for visitors: .*expires on .*; Caddy: no/);
+});
+
+test("a proxy is checked at the address to which it is bound", () => {
+  const addressWith = (directive) =>
+    listeningAddress(renderTemplate(template, { directives: [directive] }), { address: "192.0.2.1" });
+  assert.equal(["encode gzip", "bind 192.0.2.50", "bind [::1]"].map(addressWith), [
+    "192.0.2.1",
+    "192.0.2.50",
+    undefined,
+  ]);
 });
 
 test("many names are checked less often", async () => {

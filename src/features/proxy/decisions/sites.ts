@@ -33,7 +33,7 @@ export const machinesOf = (view: View, { name, fleet }: Unit): MachineRecord[] =
 
 /** Where the leader reaches a proxy. Undefined if it is bound to an address that only its own machine can use. */
 export function listeningAddress({ text }: Unit, machine: MachineRecord): string | undefined {
-  const bound = /^StandardInputText=\s*bind\s+(\S+)/m.exec(text)?.[1]?.replace(/[[\]]/g, "");
+  const bound = /^StandardInputText=\s*bind\s+(?!unix\/)(\S+)/m.exec(text)?.[1]?.replace(/[[\]]/g, "");
   if (bound === undefined || bound === "0.0.0.0" || bound === "::") return machine.address;
   return isIP(bound) === 0 || /^(127\.|::1$)/.test(bound) ? undefined : bound;
 }
