@@ -253,8 +253,11 @@ export function caddyVariables(
     ["CADDY_SITES", caddySites(proxy, declared, peers)],
   ]);
   if (peers.length === 0) return variables;
+  // A first start waits for these, which is needless without a certificate to order.
+  if ([...proxy.routes, ...declared].some(({ isSecure }) => isSecure))
+    variables.set("CADDY_PEERS", peers.join(" "));
   // A challenge in the TLS handshake cannot be relayed.
-  return variables.set("CADDY_CHALLENGES", "disable_tlsalpn_challenge").set("CADDY_PEERS", peers.join(" "));
+  return variables.set("CADDY_CHALLENGES", "disable_tlsalpn_challenge");
 }
 
 const CHALLENGES = "/.well-known/acme-challenge/*";
