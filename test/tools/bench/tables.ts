@@ -91,6 +91,14 @@ export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
     ["downtime in power cuts", `${field("story wordpress-compose", "power_cuts")} s`],
     ["writes lost in them", `${field("story wordpress-compose", "data_loss")} s`],
   ],
+  "story public-site": ({ field }) => [
+    HEADER,
+    ["from `apply` to HTTPS on three proxies", `${field("story public-site", "https")} s`],
+    ["visits that failed in a release and a move", field("story public-site", "failed_in_planned")],
+    ["a dead address leaves DNS after", `${field("story public-site", "withdrawal")} s`],
+    ["disturbance with DNS", `${field("story public-site", "with_dns")} s`],
+    ["disturbance with a floating IP address", `${field("story public-site", "with_floating_ip")} s`],
+  ],
   "bench compose --runs 3": ({ median }) => [
     ["Measure", "Docker Compose", "Flotilla", "Ratio"],
     ...["first answer", "start command", "stop command"].map((name) => [

@@ -29,6 +29,7 @@ const longStories: typeof stories = {
   "miniflux-releases": () => import("./miniflux-releases.ts"),
   "wordpress-compose": () => import("./wordpress-compose.ts"),
   "mariadb-sync": () => import("./mariadb-sync.ts"),
+  "public-site": () => import("./public-site.ts"),
 };
 
 /** The first stories can also be selected by their index here, as 000 to 009. */
