@@ -348,7 +348,10 @@ export const unitView = z.strictObject({
     .describe("why a failover of the unit's group would fail; only one unit of a group has it"),
   portWarning: z.string().optional().describe("why other machines cannot reach a port of the running unit"),
   runsOnce: z.literal(true).optional().describe("true for a job, which is inactive after it has succeeded"),
-  failoverDelayMs: z.number().optional().describe("the unit's effective FailoverDelay=, if any"),
+  failoverDelayMs: z
+    .number()
+    .optional()
+    .describe("the unit's effective FailoverDelay=, if any; 9999999999000 means infinity"),
   unprotected: z.string().optional().describe("why the unit would start without its data after a failover"),
   portCollisions: z
     .array(z.strictObject({ unit: z.string(), port: z.string(), machine: machineRef }))

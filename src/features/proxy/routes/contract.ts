@@ -4,7 +4,7 @@ import { instant, machineRef } from "../../../api/contract/common.ts";
 export const siteFaults = z
   .array(
     z.strictObject({
-      origin: z.string().describe("such as https://www.example.org"),
+      origin: z.string().describe("the scheme, host and port of the site"),
       state: z.enum(["failing", "expiring", "pending"]).describe("`pending`: not known to work yet"),
       reason: z.string(),
     }),

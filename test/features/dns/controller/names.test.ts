@@ -4,10 +4,10 @@ import type { Leading } from "../../../../src/api/routes/leading.ts";
 import { createNames } from "../../../../src/features/dns/controller.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
-test("while members elect, a name is told late, and refused at once by a member that is cut off for long", async () => {
+test("while members elect, an exclusive unit's name is told late, and refused at once by a member that is cut off for long", async () => {
   const cluster = await leading("m1");
   const { consensus, replica } = cluster;
-  await cluster.start({ "web.service": "[Service]\nExecStart=/bin/x\n" });
+  await cluster.start({ "web.service": "[Service]\nExecStart=/bin/x\n[X-Flotilla]\nExclusive=yes\n" });
   let leader: Leading | undefined;
   let attempts = 0;
   const alone = { ...consensus, status: () => ({ ...consensus.status(), leader: "" }) };
