@@ -3,9 +3,11 @@ import { isRevoked } from "../core/cluster/credentials.ts";
 import { restoreState } from "../core/cluster/restore.ts";
 import type { Backup } from "../core/cluster/snapshot-file.ts";
 import { emptyState, saveState } from "../core/cluster/state.ts";
+import { supports } from "../core/format.ts";
 import { defaultLease, electionSlowdown } from "../core/lease/bound.ts";
 import { formatAddress } from "../core/raft/address.ts";
 import { announce } from "../core/raft/announcement.ts";
+import { openConfirmationLimit } from "../core/raft/confirmation-limit.ts";
 import type { Consensus } from "../core/raft/consensus.ts";
 import { openDisk } from "../core/raft/disk.ts";
 import { openIdentity } from "../core/raft/identity.ts";
@@ -19,11 +21,7 @@ import { FlotillaError } from "../util/error.ts";
 import type { Log } from "../util/log.ts";
 import type { Config } from "./config.ts";
 import { certificateOf, publicKeyOf, readCredentials, readSshIdentity } from "./keys.ts";
-import { lastProbeAt } from "./monitor/monitor.ts";
 import { type ReturnedMembers, retire, trackReturnedMembers } from "./retirement.ts";
-
-/** The pause between two probes of the disk, and two syncs that are just short of being reported as hung. */
-const PROBE_AGE_MS_MAX = 15_000;
 
 /** The transport of a cluster of one, which has nobody to talk to. */
 const loneTransport: Transport = {
@@ -90,10 +88,12 @@ export async function join(
           onSuperseded: () => retire(cluster, systemClock, log, end),
         })
       : loneTransport;
-  const probedAt = await lastProbeAt(config.data_dir);
+  // Before format 15, the member may return to a release that would ignore the limit.
+  const needsLimit = (): boolean =>
+    supports(replica.state, "return-order") && replica.state.newestData.size > 0;
   const consensus = await openMember({
     ...own,
-    endedBy: probedAt && probedAt + PROBE_AGE_MS_MAX,
+    ...(await openConfirmationLimit(disk, systemClock, log, needsLimit)),
     disk: withReserve(disk, log),
     transport,
     stateMachine: replica,

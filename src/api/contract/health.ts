@@ -256,7 +256,8 @@ const SYNC_SLOW_MS = 250;
 
 /** A member cannot tell whether the others have failed, or only its connections to them. */
 export const noQuorum: Problem = problem("no-quorum", "This member reaches no leader", {
-  detail: "unless the other members have a quorum, exclusive units stop and nothing fails over",
+  detail:
+    "unless the other members have a quorum, nothing fails over, and exclusive units stop if their leases end",
 });
 
 /** Decides what is wrong with the cluster. Every status display and alert shows this result. */

@@ -14,15 +14,20 @@ export interface FormerLeaders {
   confirmedUntil(term: number): number | undefined;
 }
 
-/** `endedBy` is a time by which the previous process of this member had ended. */
+/** `endedBy` is a time after which the previous process of this member confirmed nothing. */
 export function trackFormerLeaders(clock: Clock, endedBy: number | undefined): FormerLeaders {
   let confirmedMs: number | undefined;
+  /** The wall clock may be wrong at a confirmation or at the vote, so the later reading counts. */
+  let latestAt = endedBy ?? 0;
   /** The latest vote of each member. */
   const votes = new Map<string, { readonly term: number; readonly at: number }>();
   const ownTime = (): number =>
-    confirmedMs === undefined ? (endedBy ?? Infinity) : Math.ceil(clock.wall() - clock.now() + confirmedMs);
+    confirmedMs === undefined
+      ? (endedBy ?? Infinity)
+      : Math.ceil(Math.max(latestAt, clock.wall() - clock.now() + confirmedMs));
   const confirming = (): void => {
     confirmedMs = clock.now();
+    latestAt = Math.max(latestAt, clock.wall());
   };
   return {
     confirming,

@@ -39,8 +39,9 @@ export interface MemberOptions {
   readonly onRemoved: () => void;
   /** What `transport` announces about this member. By default this program's data. */
   readonly announced?: Announcement;
-  /** A time by which the previous process of this member had ended, in ms since the epoch. */
+  /** These two come from a `ConfirmationLimit`. */
   readonly endedBy?: number | undefined;
+  readonly beforeConfirming?: () => Promise<void>;
   readonly timing?: Timing;
   /** A whole number that multiplies the election timeout. Heartbeats keep their pace, so members may disagree about it. */
   readonly slowdown?: () => number;
@@ -90,6 +91,7 @@ async function openCore(options: MemberOptions, timing: Timing): Promise<Core> {
     reads: createReads(node, random().toString(36).slice(2)),
     roles: createRoles(node),
     formerLeaders: trackFormerLeaders(clock, options.endedBy),
+    beforeConfirming: options.beforeConfirming,
     clock,
     heardAt: new Map(),
     currentAtMs: undefined,

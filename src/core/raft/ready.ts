@@ -30,6 +30,7 @@ export interface Core {
   readonly reads: Reads;
   readonly roles: Roles;
   readonly formerLeaders: FormerLeaders;
+  readonly beforeConfirming: (() => Promise<void>) | undefined;
   readonly transport: Transport;
   readonly clock: Clock;
   /** When the last message of each member arrived, in milliseconds of `clock`. */
@@ -89,6 +90,9 @@ function sendEarly(core: Core, ready: Ready): Message[] {
 const changesMembers = ({ committedEntries }: Ready): boolean =>
   committedEntries.some(({ type }) => type === EntryType.EntryConfChange);
 
+const confirmsLeader = ({ readStates, messages }: Ready): boolean =>
+  readStates.length > 0 || messages.some(({ type }) => type === MessageType.MsgHeartbeatResp);
+
 /** Saves everything as one record; false if the member was stopped meanwhile. */
 async function save(core: Core, ready: Ready): Promise<boolean> {
   const snapshot = ready.snapshot.isEmptySnap() ? undefined : ready.snapshot;
@@ -98,6 +102,7 @@ async function save(core: Core, ready: Ready): Promise<boolean> {
   if (ready.mustSync || snapshot || changesMembers(ready)) await core.log.sync();
   if (snapshot) core.storage.install(snapshot);
   core.storage.append(entries);
+  if (core.beforeConfirming && confirmsLeader(ready)) await core.beforeConfirming();
   return core.stopped === undefined;
 }
 

@@ -402,7 +402,9 @@ export function noteDeparture(ctx: ApplyContext, placement: Placement, proof: Pr
   const isStopped = proof.kind === "stopped";
   const silentAt = !isStopped && suspected?.bootId === bootId ? suspected.at : ctx.at;
   const latestAt = Math.max(silentAt, Math.min(servedUntil(ctx.state, placement, silentAt), ctx.at));
-  const at = Math.min(latestAt, fencedAt(ctx.state, placement));
+  const stoppedAt = fencedAt(ctx.state, placement);
+  // A backup after the fence shows that a clock was wrong.
+  const at = stoppedAt < (backups.get(unit)?.at ?? 0) ? latestAt : Math.min(latestAt, stoppedAt);
   const evidence = { bootId, previousBackupAt: backups.get(unit)?.previousAt ?? null };
   const isWaitOver = proof.kind === "fence-device" && supports(ctx.state, "return-order");
   update(ctx, unit, ({ fallback }) => {

@@ -8,13 +8,13 @@ import { database, unit } from "../decisions/database.ts";
 const OUTAGE_MS = 60_000;
 
 /** The members record an outage, after which the database's machine is missing. */
-async function afterOutage({ options = "", limit = "1h", machine = {}, isDated = true } = {}) {
+async function afterOutage({ options = "", limit = "1h", machine = {}, isDated = true, skewMs = 0 } = {}) {
   const db = await database({ options: `MaxDataLoss=${limit}\n${options}` });
   const renewedUntil = db.clock.wall();
   await db.pass(OUTAGE_MS);
   const before = db.state.machines.get("m1");
   db.state.machines.set("m1", { ...before, ...machine });
-  await db.leader.propose({ kind: "cluster-returned", renewedUntil: isDated ? renewedUntil : null });
+  await db.leader.propose({ kind: "cluster-returned", renewedUntil: isDated ? renewedUntil + skewMs : null });
   // The machine may acknowledge the end of a hold before it is lost.
   db.state.machines.set("m1", { ...db.state.machines.get("m1"), hold: undefined });
   db.cutOff("m1");
@@ -70,6 +70,7 @@ test("writes end with the lease, the delay and the grace period", async () => {
 
 for (const [what, setup] of Object.entries({
   "a voter could not date it": { isDated: false },
+  "a backup began after the alleged fence": { skewMs: -3_600_000 },
   "the delay outlasts it": { options: "FailoverDelay=70s" },
   "the machine had a hold": { machine: { hold: { until: 0, termMs: 0 } } },
   "another cluster may have renewed the lease": { machine: { granted: { termMs: 0, isForeign: true } } },
