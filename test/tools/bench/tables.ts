@@ -11,6 +11,12 @@ const SERVICES = {
   postgresql: "Replicated PostgreSQL",
   control: "An unmanaged Redis",
 };
+const COMMON_FAULTS = ["stopped daemons", "crash loop", "SSH lockout", "staggered return"];
+const FAULTS_BY_SIZE = {
+  1: ["reboot", ...COMMON_FAULTS],
+  2: ["loss of the first machine", "loss of the second machine", ...COMMON_FAULTS],
+  3: COMMON_FAULTS,
+};
 const STORIES = {
   "redis-nfs": "Redis in Docker, on shared storage",
   "mariadb-gluster": "MariaDB on Gluster",
@@ -62,6 +68,25 @@ export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
           median(`${fault}: ${name}`),
         ),
       ],
+    ),
+  ],
+  "bench availability-control-plane": ({ median }) => [
+    [
+      "Machines",
+      "Fault",
+      SERVICES["app-redis"],
+      SERVICES.store,
+      SERVICES.control,
+      "Lost writes",
+      "Host's load",
+    ],
+    ...Object.entries(FAULTS_BY_SIZE).flatMap(([size, faults]) =>
+      faults.map((fault) => {
+        const figure = (name: string): string => median(`${fault} on ${size}: ${name}`);
+        const downtimes = ["app-redis", "store", "control"].map((name) => figure(`${name}, added downtime`));
+        const lost = Number(figure("app-redis, lost writes")) + Number(figure("store, lost writes"));
+        return [size, fault, ...downtimes, String(lost), figure("load")];
+      }),
     ),
   ],
   "story all": ({ field }) => [

@@ -8,7 +8,7 @@ import { gatherServices, machineOf, openSite, type Site } from "./site.ts";
 
 /** Outlasts the standard lease and the failover delay of init's example. */
 const OUTAGE_MS = 45_000;
-/** A daemon that stops in order first extends the leases to a minute. */
+/** A daemon that stops in order first extends the leases, to at most a minute. */
 const STOP_MS = 90_000;
 const LATE_KEYS_MS = 10_000;
 const LATE_BOOT_MS = 65_000;
@@ -95,7 +95,7 @@ const lossOfOther = (kind: string, home: number): Scene => ({
 const commonScenes = [stoppedDaemons, crashLoop, sshLockout, staggeredReturn];
 
 /** By the number of machines. */
-export const scenes: ReadonlyMap<number, readonly Scene[]> = new Map([
+const scenes: ReadonlyMap<number, readonly Scene[]> = new Map([
   [1, [reboot, ...commonScenes]],
   [
     2,
