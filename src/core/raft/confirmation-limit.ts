@@ -6,10 +6,10 @@ import type { Log } from "../../util/log.ts";
 import { type Disk, syncDirectory } from "./disk.ts";
 
 const FILE = "confirmation-limit";
-/** A power cut is dated up to this much too late. */
-const AHEAD_MS = 30_000;
+/** A power cut is dated up to this much too late. With the lease, the default delay and one interval, that fits a loss limit of 60 s. */
+const AHEAD_MS = 15_000;
 /** The rest of `AHEAD_MS` is left for a disk that stalls. */
-const REFRESH_MS = 10_000;
+const REFRESH_MS = 5_000;
 
 /** A time on disk after which this member has helped to confirm no leader (raft.md, rule 13). */
 export interface ConfirmationLimit {

@@ -34,7 +34,7 @@ async function restarted(wallMs: number, fault: Partial<Disk> = {}, isNeeded = t
 test("the limit is on disk before the confirmation", async () => {
   const member = await restarted(200_000);
   await member.beforeConfirming();
-  assert.equal([member.endedBy, await member.stored()], [100_000, 230_000]);
+  assert.equal([member.endedBy, await member.stored()], [100_000, 215_000]);
 });
 
 test("a hung disk delays confirmations only after the limit", async () => {
