@@ -290,7 +290,7 @@ export async function runInit(
     pool,
     sync: { isChosen: isSync, obstacles },
     lease: { ttlMs: lease.ttlMs, graceMs: lease.graceMs, roundTripMs },
-    dns: dnsRecords(proxy.hosts, machines),
+    dns: dnsRecords(proxy.hosts, withUnits),
     created,
     extended,
     next,
