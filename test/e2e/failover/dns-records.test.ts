@@ -1,4 +1,4 @@
-import { appendFileSync } from "node:fs";
+import { appendFileSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { waitUntil } from "../../tools/rig/process.ts";
@@ -56,6 +56,14 @@ test("a planned reboot withdraws the address while its proxy still answers", asy
   assert.is(machine.bootId(), bootId);
   await untilPublished(rig.machines);
   assert.is.not(machine.bootId(), bootId);
+});
+
+test("a key that the name server rejects is rolled back", async () => {
+  writeFileSync(`${directory}/dns.key`, 'key "updates" { algorithm hmac-sha256; secret "AAAA"; };\n');
+  const { code, stdout, stderr } = await cluster.ctl(["apply", directory]);
+  assert.is.not(code, 0);
+  assert.match(stdout + stderr, /rolled back/i);
+  assert.match(await cluster.expect("journal", "--lines=100", "dns-records.service"), "BADSIG");
 });
 
 test.run();
