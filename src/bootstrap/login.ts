@@ -243,7 +243,7 @@ async function logIn(run: Run, target: SystemLogin["target"]): Promise<Omit<Logi
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
       if (error.code === "ssh-missing") break;
-      if (error.code !== "machine-auth-failed" && error.code !== "machine-ssh-failed")
+      if (!["machine-auth-failed", "identity-missing", "machine-ssh-failed"].includes(error.code))
         throw withHint(run, error, target);
       refusal ??= error;
     }
@@ -252,8 +252,11 @@ async function logIn(run: Run, target: SystemLogin["target"]): Promise<Omit<Logi
     return await logInWithSsh2(run, target);
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error;
-    // ssh2 may have no way to a machine that ssh has reached.
-    const isRejected = refusal?.code === "machine-auth-failed" && error.code !== "identity-missing";
+    // ssh2 may lack the keys that ssh has, or a way to a machine that ssh has reached.
+    const hasNoKey = error.code === "identity-missing";
+    if (hasNoKey && refusal?.code === "machine-ssh-failed") throw refusal;
+    const isRejected =
+      refusal?.code === "machine-auth-failed" || (refusal?.code === "identity-missing" && !hasNoKey);
     throw withHint(run, isRejected ? rejection(target, refusal) : error, target, refusal);
   }
 }

@@ -46,7 +46,7 @@ const optionalSettings = {
   KnownHostsCommand: "none",
 };
 
-/** Rejects with "ssh-missing", "host-key-changed", "aborted" or "machine-...". */
+/** Rejects with "ssh-missing", "identity-missing", "host-key-changed", "aborted" or "machine-...". */
 export async function logInWithSsh(
   global: GlobalOptions,
   run: Run,
@@ -57,16 +57,15 @@ export async function logInWithSsh(
   const knownHosts = join(directory, "known_hosts");
   writeFileSync(knownHosts, hostKey === undefined ? "" : `pinned ${hostKey}\n`);
   const { sshIdentityFile: _tried, ...options } = global;
-  const destination = [
-    ...["-o", `HostName=${address.replaceAll("%", "%%")}`],
-    ...(isConfigured
+  const { destination, configuration } = directTo(
+    address,
+    isConfigured
       ? sshArguments(options, { host, port, user }, {}, directory)
-      : ["-F", "/dev/null", "-l", user, "-p", String(port), address]),
-  ];
-  const { error, stdout } = spawnSync("ssh", ["-G", ...destination], { encoding: "utf8" });
-  if (error) throw notStarted(error);
-  const isListed = (name: string): boolean => stdout.includes(`\n${name.toLowerCase()} `);
+      : ["-F", "/dev/null", "-l", user, "-p", String(port), address],
+  );
+  const isListed = (name: string): boolean => configuration.includes(`\n${name.toLowerCase()} `);
   const hasProxy = !run.jump && (isListed("ProxyCommand") || isListed("ProxyJump"));
+  const hasOwnRoute = hasProxy || isListed("BindAddress") || isListed("BindInterface");
   const silenceMs = scaleTimeout(silenceLimitMs, run);
   const connectMs = hasProxy ? silenceMs : scaleTimeout(connectLimitMs, run);
   const settings = [
@@ -95,20 +94,38 @@ export async function logInWithSsh(
     signal: run.signal,
     patienceMs: run.patienceMs,
     limitMs: connectMs + silenceMs,
-    explain: (stderr) => explainFailure(stderr, target, hasProxy),
+    explain: (stderr, isKeyRejected) => explainFailure(stderr, target, { hasOwnRoute, isKeyRejected }),
   });
   return { ...login, hostKey: parseHostKey(readSettings(knownHosts).replace(/^\S+/, "")).line };
 }
 
-function explainFailure(stderr: string, target: Target, hasProxy: boolean): FlotillaError {
+function readConfiguration(args: readonly string[]): string {
+  const { error, stdout } = spawnSync("ssh", ["-G", ...args], { encoding: "utf8" });
+  if (error) throw notStarted(error);
+  return stdout;
+}
+
+/** Overrides HostName only if it differs, because `Match host` then no longer sees the alias. */
+function directTo(address: string, args: string[]): { destination: string[]; configuration: string } {
+  const configuration = readConfiguration(args);
+  if (configuration.includes(`\nhostname ${address}\n`)) return { destination: args, configuration };
+  const destination = ["-o", `HostName=${address.replaceAll("%", "%%")}`, ...args];
+  return { destination, configuration: readConfiguration(destination) };
+}
+
+function explainFailure(
+  stderr: string,
+  target: Target,
+  { hasOwnRoute, isKeyRejected }: Record<"hasOwnRoute" | "isKeyRejected", boolean>,
+): FlotillaError {
   const at = describeTarget(target);
   const [, type, fingerprint] =
     /for the (\S+) key sent by the remote host is; (SHA256:[\w+/]+)/.exec(stderr) ?? [];
   if (type && fingerprint && target.hostKey && stderr.includes("Host key for pinned has changed"))
     return hostKeyChanged({ type, fingerprint }, parseHostKey(target.hostKey), at);
   if (/Permission denied \(|Too many authentication failures/.test(stderr))
-    return new FlotillaError("machine-auth-failed", stderr);
-  if (!hasProxy && /connect to host|timed out during banner exchange/.test(stderr))
+    return new FlotillaError(isKeyRejected ? "machine-auth-failed" : "identity-missing", stderr);
+  if (!hasOwnRoute && /connect to host|timed out during banner exchange/.test(stderr))
     return new FlotillaError("machine-unreachable", `cannot reach the machine: ${stderr}`, { at });
   return new FlotillaError("machine-ssh-failed", `ssh failed: ${stderr || "no output"}`);
 }

@@ -20,7 +20,7 @@ interface MasterOptions extends Pick<Connection, "user" | "at" | "patienceMs"> {
   readonly signal: AbortSignal;
   readonly limitMs: number;
   /** The error for a login that has failed with this output. */
-  explain(stderr: string): FlotillaError;
+  explain(stderr: string, isKeyRejected: boolean): FlotillaError;
 }
 
 const POLL_MS = 10;
@@ -38,16 +38,18 @@ export async function openMaster(
   const life = createLifetime();
   life.onEnd(() => master.stdin.destroy());
   let keyFile: string | undefined;
+  let isKeyOffered = false;
   let lines: string[] = [];
   let { explain } = options;
   createInterface({ input: master.stderr }).on("line", (line) => {
+    isKeyOffered ||= line.startsWith("debug1: Offering ");
     keyFile =
       /^debug1: Server accepts key: (.*?)(?:-cert\.pub)? \S+ (?:SHA256|MD5):/.exec(line)?.[1] ?? keyFile;
     if (!/^(debug\d:|OpenSSH_|Warning: Permanently added|$)/.test(line))
       lines = [...lines, line].slice(-LINES_MAX);
   });
   master.on("error", (error) => life.end(notStarted(error)));
-  master.on("close", () => life.end(explain(lines.join("; "))));
+  master.on("close", () => life.end(explain(lines.join("; "), isKeyOffered && keyFile === undefined)));
   const untilMs = clock.now() + limitMs;
   while (!existsSync(socket)) {
     if (signal.aborted) life.end(new FlotillaError("aborted", "the connection attempt was aborted", { at }));
