@@ -58,7 +58,11 @@ interface Options {
   /** The part of the settings that comes from --set, and so has no types. */
   readonly set: Settings;
   readonly warn: (message: string) => void;
+  /** Whether a value stays text if its tags may be meant for another program. */
+  readonly keepsForeignTags: boolean;
 }
+
+const ansibleNames = /\b(ansible_|inventory_|(hostvars|groups|group_names)\b|(lookup|query|q) *\()/;
 
 /** The final values of these names. One that cannot be computed is a Missing, because the template may never read it. */
 export const expandValues = (names: readonly string[], settings: Settings, options: Options): Settings =>
@@ -128,12 +132,28 @@ class Expander {
       try {
         return this.expand(name, leaf);
       } catch (error) {
-        return this.failure(name, leaf.at, error as FlotillaError);
+        const cause = error as FlotillaError;
+        if (!this.options.keepsForeignTags || !this.isForeign(leaf, cause))
+          return this.failure(name, leaf.at, cause);
+        this.options.warn(
+          `in ${name} (${leaf.at}): ${cause.message}, so the tags stay text; write !unsafe before the value if that is intended`,
+        );
+        return leaf.text;
       }
     });
     this.pending.delete(name);
     this.results.set(name, value);
     return value;
+  }
+
+  /** Whether a value failed because it names nothing known, as Consul's {{ GetPrivateIP }} does. */
+  private isForeign(tagged: TaggedText, error: FlotillaError): boolean {
+    if (error.code !== "template-variable-undefined" || ansibleNames.test(tagged.text)) return false;
+    const root = parseValue(tagged);
+    return (
+      root !== undefined &&
+      ![...findVariables(root).keys()].some((name) => Object.hasOwn(this.settings, name))
+    );
   }
 
   private expand(name: string, tagged: TaggedText): unknown {

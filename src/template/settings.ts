@@ -2,7 +2,7 @@ import { basename, dirname, join } from "node:path";
 import { drbdWarnings } from "../compat/drbd.ts";
 import { readRelease, readReleases } from "../compat/released-templates.ts";
 import { sharedKeyWarnings } from "../compat/shared-key.ts";
-import { FlotillaError } from "../util/error.ts";
+import { FlotillaError, hasCode } from "../util/error.ts";
 import { mostSimilar } from "../util/similar.ts";
 import { readSettings } from "../util/text-file.ts";
 import { parseToml } from "../util/toml.ts";
@@ -41,6 +41,21 @@ export async function renderArgument(
   const isShipped = await isShippedFile(`templates/${template.name}.njk`, template.text);
   const files = await Promise.all([valuesFiles].flat().map((file) => readLayer(template, file)));
   const set = Array.isArray(sets) ? parseSets(sets) : (sets as Settings);
+  try {
+    return renderLayers(template, files, set, { isShipped, keepsForeignTags: false });
+  } catch (error) {
+    if (!isJinjaFile(template.source) || !hasCode(error, "template-variable-undefined")) throw error;
+    // Ansible refuses tags that are meant for another program, but 0.9.0 printed them.
+    return renderLayers(template, files, set, { isShipped, keepsForeignTags: true });
+  }
+}
+
+function renderLayers(
+  template: Template,
+  files: readonly Layer[],
+  set: Settings,
+  { isShipped, keepsForeignTags }: Record<"isShipped" | "keepsForeignTags", boolean>,
+): Rendering {
   const all = mergeLayers(files, set);
   const isJinja = isJinjaFile(template.source);
   const direct = template.isPlain ? [...variablesOf(template).keys()] : Object.keys(template.parameters);
@@ -53,7 +68,7 @@ export async function renderArgument(
   const ofTemplate = new Set<string>();
   const warn = (message: string): void => void ofTemplate.add(message);
   const settings = isJinja
-    ? expandValues(Object.keys(given), { ...defaultsOf(template), ...all }, { set, warn })
+    ? expandValues(Object.keys(given), { ...defaultsOf(template), ...all }, { set, warn, keepsForeignTags })
     : withoutExpansion(given);
   // The type of a declared parameter is checked even if the template does not read it.
   if (!template.isPlain) Object.values(settings).flat().forEach(required);
