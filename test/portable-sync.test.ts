@@ -21,7 +21,7 @@ test("no script gives date a width for nanoseconds, which uutils ignores or misr
 test("no script runs `cp -n`, with which uutils skips an existing directory with all its contents", () =>
   assert.equal(filesWith(/^[^#\n]*\bcp -[a-z]*n/m), []));
 
-test("no command relies on timeout to kill its children, which uutils does not: use killedAfter", () =>
-  assert.equal(filesWith(/"timeout", "--signal=KILL"/), []));
+test("no command relies on timeout to send SIGKILL first, which uutils may not: use killedAfter", () =>
+  assert.equal(filesWith(/^[^#*\n]*\btimeout[", ]+(-s[", ]*|--signal=)KILL/m), []));
 
 test.run();

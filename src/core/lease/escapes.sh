@@ -85,7 +85,7 @@ is_inherited() {                           # PID MOUNT-ID. $attachments caches t
 locate_data() {                            # $devices and $roots: where each of $data is in its file system
   local i path paths=("${data[@]#* }") resolved device root point rest longest table
   # The storage may be unreachable, which is a common reason for a fence.
-  resolved=$(timeout -s KILL 0.2 realpath -m -- "${paths[@]}") && mapfile -t paths <<<"$resolved"
+  resolved=$(timeout 0.2 realpath -m -- "${paths[@]}") && mapfile -t paths <<<"$resolved"
   table=$(</proc/1/mountinfo)
   for i in "${!paths[@]}"; do
     path=${paths[i]}/ longest=

@@ -56,7 +56,7 @@ export function scriptCommand({ shell, text, name, args, isStrict, isPiped, kill
 
 /**
  * The words before a command that kill its whole process group after a time. The command then has no exit status, or 137.
- * `timeout --signal=KILL` does that only in GNU coreutils: uutils leaves the command's children running, and exits with 124.
+ * `timeout --signal=KILL` does that only in GNU coreutils: uutils waits for the command, which 0.0.30 does not even kill.
  * So timeout sends SIGTERM to a shell, which kills the group.
  */
 export const killedAfter = (seconds: number): string[] => [

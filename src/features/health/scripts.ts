@@ -185,7 +185,9 @@ export const checkedContainer = (command: string): string | undefined =>
 function withCleanup(command: string, limitMs: number): [script: string, limitMs: number] {
   const container = checkedContainer(command);
   if (container === undefined) return [command, limitMs];
-  const functions = shellScript("features/health/scripts/container-check.sh");
+  const functions = shellScript("features/health/scripts/container-check.sh", {
+    TIME_LIMIT: shellScript("core/machine/time-limit.sh"),
+  });
   return [`${functions}check_container ${container} ${Math.ceil(limitMs / 1000)}`, limitMs + CLEANUP_MS];
 }
 

@@ -17,7 +17,10 @@ const parts = [
 let script: string | undefined;
 
 /** The script that prepares the containers of a Compose project. */
-export const composeScript = (): string => (script ??= parts.map((path) => shellScript(path)).join(""));
+export const composeScript = (): string =>
+  (script ??= parts
+    .map((path) => shellScript(path, { TIME_LIMIT: shellScript("core/machine/time-limit.sh") }))
+    .join(""));
 
 /** What a cluster stores instead of the script. Its text must never change. */
 export const placeholderScript = (): string =>

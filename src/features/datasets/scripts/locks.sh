@@ -34,7 +34,7 @@ remove_locks() (
   [ -n "$locks" ] || exit 0
   # The unit is exclusive, so all of its locks are stale. In an empty PID namespace restic agrees.
   if [ -n "$as_owner" ]; then
-    BACKUP_LIMIT="$as_owner timeout -s KILL 60 unshare --pid --kill-child"
+    BACKUP_LIMIT="$as_owner timeout -k 1 60 unshare --pid --kill-child"
     restic unlock --quiet && locks=$(query list locks --no-lock --quiet) || exit
   fi
   BACKUP_LIMIT=''

@@ -28,7 +28,7 @@ $(property "$unit" EnvironmentFiles)
 END
   # Unmounting the repository stops the transient unit instead of waiting for it.
   repository=$(setting "$unit" RESTIC_REPOSITORY)
-  mount=$(systemd-escape --path --suffix=mount "$(timeout -s KILL 5 findmnt -nro TARGET -T "${repository:-/}" || echo /)")
+  mount=$(systemd-escape --path --suffix=mount "$(timeout 5 findmnt -nro TARGET -T "${repository:-/}" || echo /)")
   # systemd-run reports success for a program that SIGTERM has ended. The check is passed as a variable, because a reload of
   # systemd 252 corrupts "$" and ";" in the commands of a transient unit.
   # shellcheck disable=SC2016

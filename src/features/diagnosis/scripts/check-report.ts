@@ -58,7 +58,9 @@ export async function reportCheck(
   const { exitCode, stdout, stderr } = await runScript(connection, {
     shell: "sh",
     text: [
-      shellScript("features/health/scripts/container-check.sh"),
+      shellScript("features/health/scripts/container-check.sh", {
+        TIME_LIMIT: shellScript("core/machine/time-limit.sh"),
+      }),
       shellScript("features/diagnosis/scripts/check-report.sh"),
       `report_check ${argv.map(quote).join(" ")}\n`,
     ].join("\n"),

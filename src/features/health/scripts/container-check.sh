@@ -18,7 +18,7 @@ run_check() {
   {
     status=0
     # Podman gets time to remove its record of a killed check.
-    FLOTILLA_CHECK=$$ timeout -s KILL $((check_seconds + 3)) \
+    FLOTILLA_CHECK=$$ timeout $((check_seconds + 3)) sh -c '@TIME_LIMIT@' sh \
       podman --events-backend=none --log-level=error "$@" >&2 || status=$?
     echo $status
   } | (
