@@ -33,6 +33,25 @@ export const awaitedBy = ({ catalog }: View, unit: string): string[] =>
     return (awaited && firstAnswer((hooks) => hooks.resolveAfter?.(awaited))) ?? name;
   });
 
+/**
+ * A running unit with [X-Flotilla] After= that moves with `unit`, and has to stop first. systemd cannot order the two, because
+ * their stops are separate requests.
+ */
+function movingFollower(
+  view: View,
+  controllers: ReadonlyMap<string, MachineController>,
+  unit: string,
+  machine: string,
+): string | undefined {
+  const controller = controllers.get(machine);
+  return stopsBefore(view, unit, machine).find((other) => {
+    if (awaitedBy(view, other).length === 0 || !view.catalog.group(unit).includes(other)) return false;
+    const seen = controller?.units?.of(other);
+    if (!seen || !isRunning(seen) || controller?.unitProblem(other) !== undefined) return false;
+    return wantedOn(view, machine, other).kind === "absent";
+  });
+}
+
 export function createStartOrder(
   view: View,
   controllers: ReadonlyMap<string, MachineController>,
@@ -113,9 +132,11 @@ export function createStartOrder(
       if (delivery) return noteWaiting(unit, delivery);
       const isHere = view.state.placements.get(unit)?.machine === machine || view.catalog.globals.has(unit);
       if (isHere && restartsAfter(unit)) return noteWaiting(unit, restartsAfter(unit));
-      // A unit that leaves its machine for another reason does not wait.
-      if (!isHere || isLaunched(unit) || view.state.moves.has(unit)) return undefined;
-      if (!isStaying(view.state.machines.get(machine))) return undefined;
+      // Only planned stops and moves wait.
+      if (!isHere || !isStaying(view.state.machines.get(machine))) return undefined;
+      if (view.state.moves.has(unit))
+        return noteWaiting(unit, movingFollower(view, controllers, unit, machine));
+      if (isLaunched(unit)) return undefined;
       const before = stopsBefore(view, unit, machine);
       return noteWaiting(
         unit,

@@ -60,6 +60,22 @@ for (const [what, text] of [
     }
   });
 
+test("units that move together stop in the reverse order", async () => {
+  const { start, machines, pass, requests, home } = await leading("m1", "m2");
+  const group = "[Service]\nExecStart=/bin/x\n[X-Flotilla]\nExclusive=yes\n";
+  const member = `[Unit]\nRequires=shop.service\nAfter=shop.service\n${group}`;
+  await start({ "shop.service": group, "db.service": member, "app.service": `${member}After=db.service\n` });
+  const [from, to] = home("db.service") === "m1" ? ["m1", "m2"] : ["m2", "m1"];
+  const statesOn = (id: string) => ["shop", "db"].map((name) => machines[id].active.get(`${name}.service`));
+  const release = holdStop(machines[from], "app.service");
+  const moved = requests.move("db.service", to, "move");
+  await pass(3_000);
+  assert.equal(statesOn(from), ["active", "active"]);
+  release();
+  await Promise.all([moved, pass(20_000)]);
+  assert.equal(statesOn(to), ["active", "active"]);
+});
+
 const globalUnit = (more = "") =>
   `[Service]\nExecStart=/bin/x\n[X-Fleet]\nGlobal=true\n[X-Flotilla]\n${more}`;
 
