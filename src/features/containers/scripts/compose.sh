@@ -55,7 +55,7 @@ addresses_in_dns() {
   awk -F '[ ]' -v name="$container," -v count="$count" '
     index($4 ",", name) == 1 && $2 ~ /^[0-9.]+$/ {
       network = FILENAME; sub(/.*\//, "", network); sub(/%int$/, "", network)
-      lines = lines network " " $2 "\n"; count--
+      lines = lines network " " $2 ($3 == "" ? "" : " " $3) "\n"; count--
     }
     END { if (count != 0 || lines == "") exit 1; printf "%s", lines }' "$@"
 }
@@ -77,12 +77,15 @@ note_addresses() {
   found=$RUNTIME_DIRECTORY/@found
   # shellcheck disable=SC2016 # a Go template
   addresses_in_dns "$1" "$(wc -l <"$RUNTIME_DIRECTORY/@addresses")" /run/containers/networks/aardvark-dns/* >"$found" 2>/dev/null ||
-    podman container inspect --format '{{range $name, $one := .NetworkSettings.Networks}}{{println $name $one.IPAddress}}{{end}}' "$1" >"$found" 2>/dev/null ||
+    podman container inspect --format '{{range $name, $one := .NetworkSettings.Networks}}{{println $name $one.IPAddress $one.GlobalIPv6Address}}{{end}}' "$1" >"$found" 2>/dev/null ||
     return 0
-  while read -r network address; do
+  while read -r network address ipv6; do
     notes=${RUNTIME_DIRECTORY%/*}/@$network
     if [ -z "$address" ] || [ ! -d "$notes" ]; then continue; fi
     forget_neighbor "$address"
+    [ -z "$ipv6" ] || forget_neighbor "${ipv6%%,*}"
+    # A network without IPv4.
+    case $address in *:*) continue ;; esac
     # Its former holder must not ask for it again.
     grep -rlswFZ "$address" "$notes" | xargs -0r rm -f
     echo "$address 3" >"$notes/${RUNTIME_DIRECTORY##*/}"

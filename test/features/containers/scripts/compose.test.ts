@@ -132,7 +132,7 @@ test("the files of the DNS server count only if they have every network of a con
   });
   const read = (count: string) =>
     call("addresses_in_dns", "web", count, `${top}/dns/front`, `${top}/dns/back%int`);
-  assert.equal(["2", "3"].map(read), ["0 front 10.89.0.2\nback 10.89.1.2", "1"]);
+  assert.equal(["2", "3"].map(read), ["0 front 10.89.0.2\nback 10.89.1.2 fd00::2", "1"]);
 });
 
 test("a container asks for its former address, until that is taken", () => {
@@ -141,11 +141,11 @@ test("a container asks for its former address, until that is taken", () => {
     call("recall_addresses", "front", "back") + readFileSync(`${runtime}/@addresses`, "utf8");
   const [fresh, same] = ["", ",ip=10.89.0.2"].map((option) => `0SAME_ADDRESS_0=\nSAME_ADDRESS_1=${option}\n`);
   assert.is(recall(), fresh);
-  usePodman("echo back 10.89.0.2; echo");
+  usePodman("echo back 10.89.0.2 fd00::2; echo");
   for (const name of ["ip", "nsenter"])
-    writeFileSync(`${top}/bin/${name}`, `#!/bin/sh\necho "$*" >${top}/${name}\n`, { mode: 0o755 });
+    writeFileSync(`${top}/bin/${name}`, `#!/bin/sh\necho "$*" >>${top}/${name}\n`, { mode: 0o755 });
   assert.is(call("note_addresses", "shop-web"), "0");
-  assert.is(readFileSync(`${top}/ip`, "utf8"), "neighbor flush to 10.89.0.2\n");
+  assert.is(readFileSync(`${top}/ip`, "utf8"), "neighbor flush to 10.89.0.2\nneighbor flush to fd00::2\n");
   usePodman("exit 125");
   assert.is(call("note_addresses", "shop-web"), "0");
   const failWith = (error: string) =>
