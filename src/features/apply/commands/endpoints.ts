@@ -35,7 +35,7 @@ async function afterHandshakes({ client, clock }: Session, names: string[]): Pro
   return answer.units;
 }
 
-/** One line for each service of a Compose project that has routes or published ports. A route that does not work gets a warning instead. */
+/** One line for each service of a Compose project that has routes or published ports. A route that does not work also gets a warning. */
 export async function describeEndpoints(session: Session, all: readonly Unit[]): Promise<string[]> {
   const published = all.filter(({ compose, flotilla }) => compose && flotilla.ports.length > 0);
   if (published.length === 0) return [];
@@ -50,13 +50,12 @@ export async function describeEndpoints(session: Session, all: readonly Unit[]):
     .filter(({ state }) => state !== "expiring");
   for (const line of new Set(faults.map(({ origin, reason }) => `${origin} does not work yet: ${reason}`)))
     tell(`Warning: ${line}`);
-  const works = (url: string): boolean => !faults.some(({ origin }) => `${url}/`.startsWith(`${origin}/`));
   return projectsAmong(views.filter(({ machine }) => machine)).flatMap(({ name, services, units }) =>
     services.flatMap((service) => {
       const endpoints = new Set(
         units
           .filter(({ compose }) => compose?.service === service)
-          .flatMap(({ endpoints = [] }) => endpoints.filter(works)),
+          .flatMap(({ endpoints = [] }) => endpoints),
       );
       return endpoints.size === 0
         ? []
