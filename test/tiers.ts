@@ -11,7 +11,7 @@ const inFolder = (folder: string, names: string): string[] =>
 export const costlyFiles = inFolder(
   "test",
   `compat/earlier-rendering features/apply/commands/compose cli/project-names features/apply/commands/dry-run
-  features/apply/commands/compose-output features/repairs/commands/exec cli/releases
+  features/apply/commands/compose-output features/repairs/commands/exec cli/releases features/apply/commands/fallback-proxy
   features/artifacts/transfers api/views/unit-cache cli/shells bootstrap/run
   features/apply/commands/apply-guards features/apply/commands/build compat/released-templates
   features/diagnosis/commands cli/inputs core/leader/failover/sidecars template/own-templates tools/soak/log

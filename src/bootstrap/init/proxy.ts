@@ -20,9 +20,11 @@ export interface DnsRecord {
   readonly address: string;
 }
 
-const settings = `# The proxy for the routes of all projects. It runs on every machine, and obtains their certificates.
+export const proxySettings = `# The proxy for the routes of all projects. It runs on every machine, and obtains their certificates.
 [[render]]
 template = "caddy.service"
+# Any other proxy for routes that you apply replaces this one.
+set.fallback = true
 # With a floating IP address, a single proxy runs, and visitors follow its failover. See docs/guides/ingress.md.
 # set.address = "192.0.2.50/32"
 # set.address_hook = "hetzner:cloud.env"
@@ -51,7 +53,7 @@ export function planProxy(directory: string, composeFiles: readonly string[]): P
   // Beside flotilla.toml, apply ignores a Compose file that has x-flotilla only in included files.
   if (isTaken(join(directory, first.path)) || !first.hasExtension)
     return { hosts, files: [], notes: ["The routes still need a proxy; see docs/guides/ingress.md"] };
-  return { hosts, files: [{ path: first.path, text: settings }], notes: [] };
+  return { hosts, files: [{ path: first.path, text: proxySettings }], notes: [] };
 }
 
 /** At most one address of each family. Behind NAT, only the operator's login can show the public one. */

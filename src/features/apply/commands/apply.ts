@@ -22,6 +22,7 @@ import { describeMissingBackups } from "./backups.ts";
 import { isDifferent } from "./describe.ts";
 import { describeEndpoints, tellPublicPorts } from "./endpoints.ts";
 import { execute } from "./execute.ts";
+import { isFallback, replacesFallback } from "./fallback-proxy.ts";
 import type { Plan } from "./plan.ts";
 import { driftOf, repair } from "./repair.ts";
 import {
@@ -165,8 +166,13 @@ async function tryEach(parts: readonly (() => Promise<unknown>)[]): Promise<void
 }
 
 /** @throws FlotillaError `not-confirmed` if units would be removed, and the user does not agree */
-async function confirmRemoval({ removed }: Plan, { yes }: Options, { signal }: Session): Promise<void> {
-  if (removed.length === 0) return;
+async function confirmRemoval(
+  { removed, changes }: Plan,
+  { yes }: Options,
+  { signal }: Session,
+): Promise<void> {
+  const addsProxy = changes.some(({ local }) => replacesFallback(local.unit));
+  if (removed.every(({ text }) => addsProxy && isFallback(text))) return;
   const question =
     removed.length === 1 ? `Remove ${removed[0]?.name}` : `Remove these ${removed.length} units`;
   await requireConsent(question, yes, signal, { advice: "omit --prune to keep the units" });

@@ -24,6 +24,7 @@ import { FlotillaError } from "../../../util/error.ts";
 import { isQuadlet, sourceOfGenerated } from "../../containers/options.ts";
 import { instancesOf } from "../../datasets/options/replica-set.ts";
 import { declaresReplicaSet } from "../../replica-sets/commands/replica-set.ts";
+import { isFallback, rivalOf } from "./fallback-proxy.ts";
 import type { DirectorySettings, RenderedSource } from "./settings.ts";
 
 /** The settings file of a directory. */
@@ -235,7 +236,7 @@ export async function readUnits(
 }> {
   const warnings: Warning[] = [...settings.warnings];
   const files = tree.units.map(parseUnitArgument);
-  const [rendered, generated] = await Promise.all([
+  const [renderings, generated] = await Promise.all([
     renderAll(tree, settings.rendered, warnings),
     generate(
       client,
@@ -244,6 +245,11 @@ export async function readUnits(
       warnings,
     ),
   ]);
+  const hasTwin = (unit: UnitArgument): boolean =>
+    [...files, ...renderings, ...generated].some(
+      ({ name, rendered }) => name === unit.name && !isFallback(rendered),
+    );
+  const rendered = renderings.filter((unit) => !(isFallback(unit.rendered) && hasTwin(unit)));
   const own = [...files.filter(({ name }) => !isQuadlet(name)), ...rendered, ...generated];
   const byName = new Map<string, UnitArgument>();
   for (const unit of own) {
@@ -276,7 +282,25 @@ export async function readUnits(
     const { name } = local.unit;
     return withEarlierMembership(local, units.get(parseUnitName(name).template ?? name));
   };
-  return { units: isRerendering ? all : all.map(keep), outdated, warnings };
+  const applied = withoutNeedlessFallback(all, known, warnings);
+  return { units: isRerendering ? applied : applied.map(keep), outdated, warnings };
+}
+
+function withoutNeedlessFallback(
+  all: readonly SourceUnit[],
+  known: readonly UnitView[],
+  warnings: Warning[],
+): SourceUnit[] {
+  const local = all.map(({ unit }) => unit);
+  return all.filter(({ unit }) => {
+    const rival = rivalOf(unit, local, known);
+    if (rival)
+      warnings.push({
+        at: settingsName,
+        message: `the fallback proxy is not applied, because ${rival.name} takes its place or its ports; remove its entry, or its parameter fallback`,
+      });
+    return !rival;
+  });
 }
 
 /** The directory determines the instances of a template only if it lists at least one. */

@@ -13,6 +13,7 @@ import { FlotillaError } from "../../../util/error.ts";
 import { projectOf } from "../../containers/options/compose.ts";
 import type { CheckAnswer } from "../routes/hooks.ts";
 import type { SourceUnit } from "./directory.ts";
+import { isFallback, replacesFallback } from "./fallback-proxy.ts";
 import type { DirectorySettings, StatedUnits } from "./settings.ts";
 import {
   catalogOf,
@@ -217,7 +218,7 @@ export function planApply(
   const prerequisites = [...new Set([...down, ...stuck])]
     .filter(({ name, known }) => required.has(name) && known?.desired === "launched")
     .map((change): Change => ({ ...change, contents: "same", desired: "launched", isRetried: isRetrying }));
-  const pruned = isPruning ? gone : [];
+  const pruned = [...new Set([...(isPruning ? gone : []), ...replacedFallbacks(changes, present)])];
   const awaited = replacedBy({ changes: down, removed: pruned });
   const free = pruned.filter((unit) => !awaited.has(unit));
   const { removed, needed } = removals(free, units, [...present.values()]);
@@ -226,7 +227,7 @@ export function planApply(
     pruned.filter((unit) => !removed.includes(unit)),
   );
   const replaced = [...awaited].map(([{ name }, by]) => ({ name, by, isReplaced: true as const }));
-  const surplus = isPruning ? [] : gone.map(({ name }) => name);
+  const surplus = gone.filter((unit) => !pruned.includes(unit)).map(({ name }) => name);
   return {
     changes,
     removed,
@@ -247,6 +248,14 @@ export function planApply(
     ),
     unchanged: all.length - changes.length - stuck.length,
   };
+}
+
+function replacedFallbacks(changes: readonly Change[], present: ReadonlyMap<string, KnownUnit>): KnownUnit[] {
+  if (!changes.some(({ local, desired }) => desired === "launched" && replacesFallback(local.unit)))
+    return [];
+  return [...present.values()].filter(
+    ({ name, text }) => isFallback(text) && !changes.some((one) => one.name === name),
+  );
 }
 
 function ofOtherProjects(gone: readonly UnitView[], units: readonly SourceUnit[]): UnitView[] {

@@ -106,7 +106,7 @@ function findSuccessors(removed: readonly UnitView[], find: (old: Unit) => Chang
 }
 
 /** Whether the cluster keeps the units apart, because they need the same port, container name, subnet or device. */
-const excludes = (unit: Unit, other: Unit): boolean =>
+export const excludes = (unit: Unit, other: Unit): boolean =>
   unit.claims.some((claim) => other.claims.some((held) => overlap(claim, held))) ||
   shareLine(unit, other, /^What\s*=\s*(\/dev\/|[A-Z]+=).*\S/gm);
 
