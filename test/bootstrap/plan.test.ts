@@ -67,6 +67,14 @@ test("nothing differs", () => {
   assert.equal(prepare({ name: "m1", survey: done, files }), []);
 });
 
+test("damage or a lost Node causes a repair, but an upgrade of Node does not", () => {
+  const isRepaired = (change: Partial<Planned>) =>
+    prepare({ name: "m1", survey: done, files, ...change }).some((step) => step.includes("repair"));
+  assert.ok(isRepaired({ survey: { ...done, isDamaged: true } }));
+  assert.ok(isRepaired({ node: { sources: [], replaces: undefined } }));
+  assert.not(isRepaired({ node: { sources: [], replaces: "v22.0.0" } }));
+});
+
 test("only what differs", () => {
   const hashes = new Map([...done.hashes, ["/etc/flotilla/member.key", "other"]]);
   const survey = { ...done, hashes, release: "0.9-b" };

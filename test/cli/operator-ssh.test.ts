@@ -1,4 +1,6 @@
+import { once } from "node:events";
 import { renameSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseClusterFile } from "../../src/bootstrap/cluster-file.ts";
@@ -17,12 +19,12 @@ Object.assign(process.env, { HOME: home, TMPDIR: home, SSH_AUTH_SOCK: "" });
 test.after(end);
 
 /** Returns "logged in", or the error. */
-async function logIn(config: string, listed?: string): Promise<string> {
+async function logIn(config: string, listed?: string, sshPort = port): Promise<string> {
   writeFileSync(`${home}/.ssh/config`, `${config}\n`, { mode: 0o600 });
   const machine = {
     name: "m1",
     address: "127.0.0.1",
-    port,
+    port: sshPort,
     member: true,
     ssh_host: "box",
     host_key: hostKey,
@@ -59,5 +61,16 @@ test("a configured key that the machine rejects is not called missing", async ()
 
 test("a failed proxy is not blamed on the keys", async () =>
   assert.match(await logIn(`IdentityFile ${key}\nProxyCommand ${home}/absent`), /^ssh failed: .*absent/));
+
+test("a closed port is reported as an unreachable machine", async () => {
+  const server = createServer();
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const closedPort = server.address().port;
+  await once(server.close(), "close");
+  assert.match(
+    await logIn(`IdentityFile ${key}`, undefined, closedPort),
+    /cannot reach the machine: .*refused/,
+  );
+});
 
 test.run();

@@ -98,9 +98,14 @@ async function findFenced(cluster, agoS) {
 
 test("a fence is reported as an outage from the end of the lease", async () => {
   const cluster = await leading("m1");
-  await cluster.start({ [unit]: `${service}[X-Flotilla]\nExclusive=yes\n` });
+  const exclusive = "[X-Flotilla]\nExclusive=yes\n";
+  await cluster.start({
+    [unit]: service + exclusive,
+    "srv.mount": `[Mount]\nWhat=/dev/sdb\nWhere=/srv\n${exclusive}`,
+  });
   await cluster.pass(200_000);
   assert.equal(await findFenced(cluster, 122), [120]);
+  assert.equal(kinds(/srv/), [], "only services have outages");
   assert.equal(kinds(/db/), ["failover occurred", "recovered resolved"]);
   assert.match(received(/db/)[1].message, /^db.service was down for 2 ?min/);
   assert.equal(await findFenced(cluster, 150), [120, 0], "the same fence does not count twice");

@@ -97,6 +97,7 @@ for (const [body, given, jinja, nunjucks = jinja] of [
   ["{{ 1 if a == true else 0 }} {{ a }}", { a: "yes" }, "0 yes", /^0 yes ! a is quoted, and counts as text/],
   ["{{ a | urlencode }} %h", { a: "a@b" }, /^a%40b %h ! line 2: systemd will expand the %/],
   ["{{ a | upper }}", { a: "a%h" }, /^A%H ! line 2: systemd will expand the %/],
+  ["{{ a | lower }}", { a: "A%h" }, /^a%h ! line 2: systemd will expand the %/],
   ["{{ a | urlencode | percent }} {{ b | d('%h') }}", { a: "a@b" }, "a%%40b %h"],
   ["{{ a | urlencode | safe }}", { a: "a@b" }, "a%40b"],
   [

@@ -54,6 +54,20 @@ test("a name has one warning while it lacks a proxy or a certificate, or nears e
   assert.match(await problemsAfter(61_000), /will soon fail for visitors: .*expires on .*; Caddy: no/);
 });
 
+test("a proxy is asked only for the names that it serves", async () => {
+  const asked = new Set();
+  const { link } = cluster.machines.m1;
+  const works = link.tryHandshake;
+  link.tryHandshake = (address, site) => {
+    asked.add(site.host);
+    return works(address, site);
+  };
+  const { text } = renderTemplate(template, { collect: false, routes: ["own.test=a.service"] });
+  await cluster.start({ "ingress.service": text, "a.service": routed("other.test") });
+  await cluster.pass(10_000);
+  assert.equal([...asked], ["own.test"]);
+});
+
 test("a proxy is checked at the address to which it is bound", () => {
   const addressWith = (directive) =>
     listeningAddress(renderTemplate(template, { directives: [directive] }), { address: "192.0.2.1" });

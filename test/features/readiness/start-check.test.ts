@@ -5,8 +5,9 @@ import * as assert from "uvu/assert";
 import { composeScript, placeholderScript } from "../../../src/features/containers/scripts/compose.ts";
 import { nestedMountsOf } from "../../../src/features/containers/scripts/pinned-mounts.ts";
 import { judgeCertainStart, judgeStart } from "../../../src/features/readiness/decisions/start.ts";
-import { parseAnswers } from "../../../src/features/readiness/scripts.ts";
+import { lookAhead, parseAnswers } from "../../../src/features/readiness/scripts.ts";
 import { shellScript } from "../../../src/util/shell-script.ts";
+import { localConnection } from "../../bootstrap/local-connection.ts";
 
 const directory = mkdtempSync("/tmp/flotilla-start-check-");
 test.after(() => rmSync(directory, { recursive: true }));
@@ -63,6 +64,15 @@ test("a mount behind a forbidden link on the current machine is an obstacle", ()
     assert.is(judgeCertainStart(check, answers).obstacles.length, count, target);
     assert.equal(judgeStart([check], answers, undefined).obstacles, []);
   }
+});
+
+test("one inspection answers questions about both files and links", async () => {
+  const questions = [`file ${directory}/absent`, `link ${directory}:${directory}/media::${directory}`];
+  const { answers } = await lookAhead(localConnection("root", ["env"]), [], [], questions, 60);
+  assert.equal(
+    questions.map((question) => answers.get(question)),
+    ["missing", "accepted"],
+  );
 });
 
 test.run();

@@ -144,6 +144,18 @@ test("a unit with an endless delay keeps its name although its machine is lost",
   assert.is(lookUp(leader, directory, new Map(), "db").places.length, 1);
 });
 
+test("the time until a machine's units fail over omits those that never do", async () => {
+  const { start, cutOff, pass, leader, replica } = await leading("m1");
+  await start({
+    "db.service": service("Exclusive=yes", "FailoverDelay=infinity"),
+    "web.service": service("Exclusive=yes", "FailoverDelay=30s"),
+  });
+  cutOff("m1");
+  await pass(10_000);
+  const { takeoverInMs } = viewMachine(leader, replica.state.machines.get("m1"), null);
+  assert.ok(takeoverInMs > 20_000 && takeoverInMs < 30_000, `${takeoverInMs} ms`);
+});
+
 test("without quorum, stateless services and machines keep their last addresses", async () => {
   const { start, replica, requests } = await leading("m1", "m2");
   const directory = createDirectory(replica);

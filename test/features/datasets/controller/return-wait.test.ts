@@ -54,6 +54,19 @@ test("MaxDataLoss=infinity never waits", async () => {
   assert.match((await afterOutage({ limit: "infinity" })).home(unit) ?? "", /m[23]/);
 });
 
+test("nothing waits for a machine that a fencing device has powered off", async () => {
+  const db = await database({ options: "MaxDataLoss=1h\nFailoverDelay=1min" });
+  await db.leader.propose({ kind: "cluster-returned", renewedUntil: null });
+  db.cutOff("m1");
+  await db.pass(20_000);
+  const { machine, bootId } = db.state.placements.get(unit);
+  const fence = { machine, bootId, device: "ipmi" };
+  const held = { machine, bootId, units: [...db.state.placements.values()] };
+  await db.leader.propose({ kind: "fence", ...fence });
+  await db.outcome(db.leader.propose({ kind: "lose", held, proof: { kind: "fence-device", ...fence } }));
+  assert.match(db.home(unit) ?? "", /m[23]/);
+});
+
 test("nothing waits if one possible target had no outage", async () => {
   const db = await database({ options: "FailoverDelay=10s" });
   db.cutOff("m1");
