@@ -81,6 +81,7 @@ export const introducedIn = {
   "return-order": 15,
   "partial-comparisons": 15,
   "endless-holds": 15,
+  "undated-outages": 15,
   "globals-of-dead-machines": 15,
   "dated-fences": 15,
 } as const;

@@ -2,7 +2,7 @@ import { type ApplyContext, decision, done, refused } from "../../core/cluster/c
 import type { UnitOnMachine } from "../../core/cluster/events.ts";
 import type { StateHooks } from "../../core/cluster/hooks.ts";
 import { HISTORY_MAX } from "../../core/cluster/placement-history.ts";
-import type { Answer } from "../../core/cluster/state.ts";
+import type { Answer, ClusterState } from "../../core/cluster/state.ts";
 import { supports } from "../../core/format.ts";
 
 declare module "../../core/cluster/state.ts" {
@@ -95,7 +95,7 @@ declare module "../../core/cluster/events.ts" {
 }
 
 interface IncidentEvents {
-  recovered: UnitOnMachine & { downMs: number };
+  recovered: UnitOnMachine & { downMs: number; isLowerBound?: true };
 }
 
 function beginFencedOutage({ state, at }: ApplyContext, unit: string, fencedAt: number): void {
@@ -128,9 +128,16 @@ function endOutage(ctx: ApplyContext, { unit, machine }: { unit: string; machine
   ctx.state.downSince.delete(unit);
   endFencedOutage(ctx, unit);
   ctx.changes.units.add(unit);
-  if (machine !== null) ctx.tell({ kind: "recovered", unit, machine, downMs: Math.max(0, ctx.at - since) });
+  if (machine === null) return done();
+  const downMs = Math.max(0, ctx.at - since);
+  const isLowerBound = supports(ctx.state, "undated-outages") && failedUnobserved(ctx.state, unit, since);
+  ctx.tell({ kind: "recovered", unit, machine, downMs, ...(isLowerBound && { isLowerBound }) });
   return done();
 }
+
+/** After a rescue or a restore, no leader has seen the machine fail, so the outage counts from the operator's confirmation. */
+const failedUnobserved = ({ stays }: ClusterState, unit: string, since: number): boolean =>
+  (stays.get(unit) ?? []).some(({ left }) => left?.proof === "operator" && left.at === since);
 
 const commands = {
   "outage-ended": decision(endOutage, { format: 13 }),
@@ -150,8 +157,8 @@ export const hooks: StateHooks = {
   restored: initial,
   commands,
   wording: {
-    recovered: ({ unit, machine, downMs }) =>
-      `${unit} is ready on machine ${machine} after an outage of ${(downMs / 1000).toFixed(1)} s`,
+    recovered: ({ unit, machine, downMs, isLowerBound }) =>
+      `${unit} is ready on machine ${machine} after an outage of ${isLowerBound ? "at least " : ""}${(downMs / 1000).toFixed(1)} s`,
   },
   released: ({ state }, { unit }) => {
     const { cause, awayFrom = null } = state.stays.get(unit)?.at(-1)?.left ?? {};

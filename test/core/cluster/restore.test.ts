@@ -2,6 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { apply } from "../../../src/core/cluster/apply.ts";
 import type { Command } from "../../../src/core/cluster/command.ts";
+import { worded } from "../../../src/core/cluster/events.ts";
 import { awaitedMachines, restoreState } from "../../../src/core/cluster/restore.ts";
 import { loadState, saveState } from "../../../src/core/cluster/state.ts";
 import { pauseMaxMs } from "../../../src/core/lease/bound.ts";
@@ -35,6 +36,16 @@ function restored() {
     apply(state, { index: ++index, term }, { epoch: term, at: 7, command }).answer;
   return { old: old.state, state, run };
 }
+
+test("an outage that began before the restore is reported as a lower bound", () => {
+  const { state, run } = restored();
+  const { generation } = state.placements.get("x.service");
+  const held = [{ machine: "a", bootId: "boot-of-a", units: [{ unit: "x.service", generation }] }];
+  run({ kind: "confirm-dead", machine: "a", held, operator: "root", earlyMs: 0 });
+  for (const command of [up("b"), account("b"), place("x.service", "b", true)]) run(command);
+  run({ kind: "outage-ended", unit: "x.service", machine: "b" });
+  assert.match(worded(state.events.at(-1)).message, "after an outage of at least");
+});
 
 test("a restored state is another cluster's, whose machines all wait", () => {
   const { old, state } = restored();
