@@ -164,7 +164,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
     summary: "write a cluster file and a first application",
     examples: ["192.0.2.11 192.0.2.12 192.0.2.13", "ops@m1.example.org:2222 --jump gate.example.org"],
     isLocal: true,
-    roles: ["options", "state"],
+    roles: ["options", "state", "decisions"],
     load: () => import("./bootstrap.ts"),
   },
   {
@@ -173,7 +173,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
     summary: "create, update or upgrade a cluster over SSH",
     examples: ["--example > cluster.toml", "cluster.toml --dry-run", "cluster.toml"],
     isLocal: true,
-    roles: ["options", "state"],
+    roles: ["options", "state", "decisions"],
     load: () => import("./bootstrap.ts"),
   },
   {
@@ -182,7 +182,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
     summary: "remove Flotilla from the machines, and keep the data",
     examples: ["cluster.toml --dry-run", "cluster.toml --keep-services"],
     isLocal: true,
-    roles: ["options", "state"],
+    roles: ["options", "state", "decisions"],
     load: () => import("./bootstrap.ts"),
   },
   {
