@@ -242,5 +242,5 @@ const notAdopted = (count: number): MachineProblem => ({
 
 const notReady = (view: MachineView | undefined, limitMs: number): MachineProblem => ({
   message: `the cluster could not connect to the machine within ${limitMs / 1000} s: ${view?.statusReason ?? view?.status ?? "unknown"}`,
-  hint: "check that the members can reach the machine over SSH, at the address and as the user in cluster.toml",
+  hint: "check that the members can reach the machine over SSH, at the address and as the user in cluster.toml; to take it from another cluster, run flotillactl machine adopt MACHINE --from CLUSTER",
 });

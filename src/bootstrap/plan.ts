@@ -118,7 +118,7 @@ export function planQuorum(
   if (founding === "done")
     return refuse(
       `the cluster already exists, but no reachable member has its data (unreachable: ${list(absent)})`,
-      "start a member that has the data; if all data is lost, move the state directory aside to create a new cluster",
+      "start a member that has the data; if all data is lost, move the state directory aside to create a new cluster, with --restore if you have a snapshot (docs/guides/disaster-recovery.md)",
     );
   if (absent.length > 0)
     return refuse(

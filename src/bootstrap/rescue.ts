@@ -240,7 +240,8 @@ export async function completeRescue(run: Run, client: Client): Promise<void> {
   run.state.write(FORMER_CLUSTERS, `${run.state.read(FORMER_CLUSTERS) ?? ""}${former}\n`);
   run.state.remove(RECORD);
   run.report.warn("cluster", {
-    message: "services whose newest data may be lost wait for your consent",
+    message:
+      "services of the lost machines start from their last copies; those that would exceed MaxDataLoss= wait for your consent",
     hint: "run `flotillactl cluster status` to see the command for each",
   });
 }

@@ -75,7 +75,7 @@ function lengthWithoutZeros(file: Buffer): number {
 export function corrupt(name: string, offset: number, what: string): FlotillaError {
   return new FlotillaError("log-corrupt", `the Raft log is corrupt: ${what}`, {
     at: `${name}:${offset}`,
-    hint: "the disk lost data: remove this member from the cluster and add it again with an empty data directory",
+    hint: "the disk lost data: remove this member from the cluster and add it again with an empty data directory; without a quorum of other members, see docs/guides/disaster-recovery.md",
   });
 }
 
