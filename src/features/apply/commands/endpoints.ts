@@ -50,12 +50,15 @@ export async function describeEndpoints(session: Session, all: readonly Unit[]):
     .filter(({ state }) => state !== "expiring");
   for (const line of new Set(faults.map(({ origin, reason }) => `${origin} does not work yet: ${reason}`)))
     tell(`Warning: ${line}`);
+  // Scripts read the address from the line, so it stays there.
+  const describe = (url: string): string =>
+    faults.some(({ origin }) => `${url}/`.startsWith(`${origin}/`)) ? `${url} (not working yet)` : url;
   return projectsAmong(views.filter(({ machine }) => machine)).flatMap(({ name, services, units }) =>
     services.flatMap((service) => {
       const endpoints = new Set(
         units
           .filter(({ compose }) => compose?.service === service)
-          .flatMap(({ endpoints = [] }) => endpoints),
+          .flatMap(({ endpoints = [] }) => endpoints.map(describe)),
       );
       return endpoints.size === 0
         ? []

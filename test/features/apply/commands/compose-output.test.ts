@@ -14,7 +14,7 @@ test("apply ends with the addresses of the project", async ({ write, run, cluste
   const output = await run(0, "apply shop");
   const { address } = cluster.replica.state.machines.get(cluster.home("shop.service"));
   assert.match(output, "Warning: https://shop.example.org does not work yet: no proxy");
-  assert.match(output, `publishes web at https://shop.example.org, ${address}:8080`);
+  assert.match(output, `publishes web at https://shop.example.org (not working yet), ${address}:8080`);
   write({ "proxy/flotilla.toml": '[[render]]\ntemplate = "caddy.service"\n' });
   await run(0, "apply proxy");
   assert.match(
