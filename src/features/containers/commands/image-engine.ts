@@ -8,7 +8,7 @@ import { pipeline } from "node:stream/promises";
 import { createGunzip } from "node:zlib";
 import { onExit } from "../../../cli/exit.ts";
 import { showProgress } from "../../../cli/output/terminal.ts";
-import { FlotillaError } from "../../../util/error.ts";
+import { describeError, FlotillaError } from "../../../util/error.ts";
 import { checksumOf } from "../../artifacts/commands/checksum.ts";
 import { type Image, volumesIn } from "../options.ts";
 
@@ -18,23 +18,35 @@ export interface LocalImage extends Image {
   pathOf(hash: string): Promise<string>;
 }
 
+export interface ImageSearch {
+  readonly found?: LocalImage;
+  readonly lack: string;
+}
+
 /** The manifest.json of `podman save` and `docker save`. */
 type Manifest = readonly [{ readonly Config: string; readonly Layers: readonly string[] }];
 
 /**
- * Finds an image in Podman, or else in Docker. Undefined: neither has it or is usable. `knownId` is the image that the cluster has.
+ * Finds an image in Podman, or else in Docker. Without one, `lack` has the answer of each engine.
+ * `knownId` is the image that the cluster has.
  * @throws FlotillaError `image-unreadable`
  */
 export async function findLocalImage(
   reference: string,
   knownId: string | undefined,
   signal: AbortSignal,
-): Promise<LocalImage | undefined> {
+): Promise<ImageSearch> {
+  const answers: string[] = [];
   for (const engine of ["podman", "docker"]) {
     // Docker refuses a template that names a key which the configuration lacks.
     const format = "{{.Id}} {{range .RootFS.Layers}}{{.}} {{end}}\n{{json .Config}}";
     const inspect = [engine, "image", "inspect", "--format", format, reference];
-    const output = await run(inspect, signal, (stdout) => stdout.toArray()).catch(() => []);
+    const output = await run(inspect, signal, (stdout) => stdout.toArray()).catch((error) => {
+      answers.push(
+        error.code === "ENOENT" ? `${engine} is not installed` : `${engine}: ${describeError(error)}`,
+      );
+      return [];
+    });
     if (signal.aborted) throw new FlotillaError("interrupted", "interrupted");
     const [hashes = "", config] = Buffer.concat(output).toString().split("\n");
     const [shown, ...layers] = hashes.match(/[\da-f]{64}/g) ?? [];
@@ -54,9 +66,9 @@ export async function findLocalImage(
     const pathOf = async (hash: string): Promise<string> =>
       uncompressed((await paths())[[id, ...layers].indexOf(hash)] ?? "", signal);
     const volumes = volumesIn(config ? JSON.parse(config)?.Volumes : undefined);
-    return { id, layers, ...volumes, pathOf: (hash) => pathOf(hash).catch(unreadable) };
+    return { found: { id, layers, ...volumes, pathOf: (hash) => pathOf(hash).catch(unreadable) }, lack: "" };
   }
-  return undefined;
+  return { lack: answers.join("; ") };
 }
 
 /** Unpacks an image, and returns the paths of its configuration and its layers. The ID is used, because the tag may move meanwhile. */

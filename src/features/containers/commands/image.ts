@@ -17,7 +17,7 @@ import { projectOf } from "../options/compose.ts";
 import { isCredentials } from "../options/credentials.ts";
 import { type Image, mentionsPin, type PinnedImage, sourceOfGenerated } from "../options.ts";
 import type { PullPolicy } from "../state.ts";
-import { findLocalImage, type LocalImage } from "./image-engine.ts";
+import { findLocalImage, type ImageSearch, type LocalImage } from "./image-engine.ts";
 import { readPullPolicy } from "./pull-policy.ts";
 
 /** The machine pulls the image, stores it and installs it. Each step may take 15 minutes. */
@@ -85,12 +85,12 @@ function createPinner(session: Session, options: PinOptions, defaultPolicy: Pull
   /** Each tag is resolved once, so that all units of a command get the same image. */
   const resolved = new Map<string, Promise<Image | undefined>>();
   const delivered = new Map<string, Promise<void>>();
-  const localImages = new Map<string, LocalImage | undefined>();
+  const localImages = new Map<string, ImageSearch>();
 
   const findLocal = async (reference: string, kept: Image | undefined): Promise<LocalImage | undefined> => {
     if (!localImages.has(reference))
       localImages.set(reference, await findLocalImage(reference, kept?.id, session.signal));
-    return localImages.get(reference);
+    return localImages.get(reference)?.found;
   };
 
   return async (local: LocalUnit): Promise<Partial<LocalUnit>> => {
@@ -115,9 +115,9 @@ function createPinner(session: Session, options: PinOptions, defaultPolicy: Pull
       if (!isLocalImage(reference))
         return pull(session, await withCredentials(local, options), reference, kept, warn);
       const found = await findLocal(reference, kept);
-      const lack = "neither Podman nor Docker on this host has it";
+      const lack = `this host cannot provide it (${localImages.get(reference)?.lack})`;
       if (!found && !kept && runsOtherTag(earlier, reference) && !(await isOnMachines(session, local)))
-        throw new FlotillaError("image-pull", `neither this host nor the cluster has ${reference}`, {
+        throw new FlotillaError("image-pull", `the cluster lacks ${reference}, and ${lack}`, {
           at: unit.name,
           hint: "nothing was changed; correct the tag, or build the image",
         });
@@ -131,7 +131,7 @@ function createPinner(session: Session, options: PinOptions, defaultPolicy: Pull
     try {
       const image = own || (await once(resolved, key, resolve));
       if (!image) return {};
-      const pinned = pinnedTo(local, { ...image, reference }, localImages.get(reference));
+      const pinned = pinnedTo(local, { ...image, reference }, localImages.get(reference)?.found);
       // Now, because the plan depends on whether all machines can take the image.
       if (!options.isDryRun && image.id !== kept?.id && projectOf(unit) === undefined)
         await once(delivered, key, () => deliver(session, pinned));

@@ -79,7 +79,15 @@ test("a local tag that exists nowhere does not replace a running image", async (
   const text = pinned.text.replaceAll("r.test/web", "localhost/web:1");
   const options = { known: [{ ...pinned, text, desired: "launched" }] };
   const typo = [generated("localhost/web:typo")];
-  assert.match(await pin(typo, failure(), options).then(String, String), "neither this host nor the cluster");
+  engine("docker", "echo permission denied >&2; exit 1");
+  assert.match(
+    await pin(typo, failure(), options).then(String, String),
+    /the cluster lacks .*docker: permission denied/,
+  );
+  assert.match(
+    (await pin([generated("localhost/web:1")], failure(), options)).warning,
+    /stays at .*docker: permission denied/,
+  );
   assert.match((await pin(typo, failure({ isOnMachine: true }), options)).warning, "is not pinned");
 });
 
