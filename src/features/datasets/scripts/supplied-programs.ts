@@ -18,6 +18,9 @@ const INPUT = /^StandardInput=file:%t\/flotilla-files\/%n\/(([\w-]+)\.([\w-]+)\.
 /** The line for [Service] that feeds a supplied program to each `/bin/sh -es FUNCTION` of a derived unit. */
 export const programInput = (program: string, kind: string): string => inputFrom(`${program}.${kind}.sh`);
 
+const requestedProgram = (name: string, text: string): string | undefined =>
+  isDerived(name) ? INPUT.exec(text)?.[1] : undefined;
+
 const callsBtrfsScript = (text: string): boolean => text.includes(`%n/${BTRFS_SCRIPT}`);
 
 /** A derived unit that also works under a leader of release 0.6.0, which supplies nothing. */
@@ -63,7 +66,7 @@ export function withSuppliedPrograms(record: UnitRecord): SuppliedUnit {
 function supply(record: UnitRecord): SuppliedUnit {
   const { name, text, files = [], filesVersion = 0 } = record;
   const replacement = replacementOf(embeddedProgram(wholeText(text, files)));
-  const input = replacement ?? (isDerived(name) ? INPUT.exec(text)?.[1] : undefined);
+  const input = replacement ?? requestedProgram(name, text);
   const stored = files.find((file) => file.name === BTRFS_SCRIPT);
   const needsScript = stored
     ? replacementOf(stored.text) !== undefined
@@ -83,7 +86,9 @@ function supply(record: UnitRecord): SuppliedUnit {
 }
 
 /** Whether the program of a backup unit is recent enough to commit its snapshots on a restic standby. */
-export function commitsSnapshots(stored: UnitRecord): boolean {
-  const { text, files = [] } = withSuppliedPrograms(stored).record;
+export function commitsSnapshots({ name, text, files = [] }: UnitRecord): boolean {
+  const program = replacementOf(embeddedProgram(wholeText(text, files))) ?? requestedProgram(name, text);
+  if (program) return /^(save|archive)\./.test(program);
+  // A program that was embedded for a leader of release 0.6.0 has no name.
   return [text, ...files.map((file) => file.text)].some((one) => one.includes("on_standby() {"));
 }
