@@ -1,5 +1,6 @@
 // Finds the effects of a service that killing its cgroup does not undo: processes outside it, and setup such as addresses.
 
+import { parseExecLine } from "./exec-line.ts";
 import type { Assignment } from "./file.ts";
 import { expandSpecifiers } from "./name.ts";
 import { assignmentsIn, isSet, lastOf, listOf, type ParseContext } from "./parse-context.ts";
@@ -117,9 +118,8 @@ const loginAt = (line: number, command: string, pamServices: readonly string[]):
 });
 
 /** The commands in an Exec line, and in a shell script within it, as words without systemd's prefixes. */
-function commandsIn(value: string): string[][] {
-  const line = value.replace(/^[-@:+!|]*/, "");
-  const words = splitWords(line, "drop") ?? line.split(/\s+/);
+function commandsIn(value: string): (readonly string[])[] {
+  const { words } = parseExecLine(value, "drop");
   const scripts = words.filter((word) => /\s/.test(word)).flatMap((word) => word.split(/[;&|\n]+|\$\(|`/));
   return [words, ...scripts.map((script) => splitWords(script.trim(), "drop") ?? script.trim().split(/\s+/))];
 }

@@ -1,10 +1,10 @@
 import { wholeText } from "../../../core/unit/attachment.ts";
 import { environmentFilesOf } from "../../../core/unit/environment-file.ts";
+import { parseExecLine } from "../../../core/unit/exec-line.ts";
 import { ownFileSystem } from "../../../core/unit/mount.ts";
 import { expandSpecifiers } from "../../../core/unit/name.ts";
 import { contextOf, listOf } from "../../../core/unit/parse-context.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import { splitWords } from "../../../core/unit/values.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { Artifact } from "../options.ts";
 
@@ -44,11 +44,10 @@ export function usedPathsOf(unit: Unit): UsedPath[] {
       wholeText(unit.text, unit.attachments),
     );
   for (const line of ["ExecCondition", "ExecStartPre", "ExecStart", "ExecStartPost"].flatMap(values)) {
-    const [first = "", ...rest] = splitWords(line, "drop") ?? [];
-    const program = first.replace(/^[-@:+!|]+/, "");
-    if (!/^[@:+!|]*-/.test(first)) {
+    const { program, words, isOptional, isValid } = parseExecLine(line, "decode");
+    if (isValid && !isOptional) {
       use(program, "program", needsInterpreter);
-      for (const word of rest) use(word, "argument");
+      for (const word of words.slice(1)) use(word, "argument");
     }
     // The command may change the artifact, as chmod does, or install the interpreter of the next one.
     if (!program.startsWith(placeholder) && line.includes(placeholder)) break;

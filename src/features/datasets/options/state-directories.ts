@@ -1,4 +1,5 @@
 import { artifactDirectory } from "../../../core/lease/paths.ts";
+import { type ExecLine, parseExecLine } from "../../../core/unit/exec-line.ts";
 import { expandSpecifiers } from "../../../core/unit/name.ts";
 import {
   assignmentsIn,
@@ -171,7 +172,7 @@ export function readCommands(ctx: ParseContext, key: string): Command[] {
     return /^\$\w+$/.test(word) ? (splitWords(text, "drop") ?? []) : [text];
   };
   return assignments.flatMap(({ value, line }) =>
-    splitAtSemicolons(splitWords(unescapeHex(value.replace(/^[-@:+!|]*/, "")), "drop") ?? [])
+    splitAtSemicolons(parseExecLine(value, "decode"))
       .flatMap((words) => [words, ...(containerOf(words) ? [] : scriptIn(words))])
       .map((words) => ({ words: words.flatMap(expand), line })),
   );
@@ -187,15 +188,9 @@ const readWords = (ctx: ParseContext, key: string): { text: string; line: number
 const expandKnown = ({ name }: ParseContext, text: string): string =>
   text.replace(/%./gu, (specifier) => expandSpecifiers(specifier, name) ?? specifier);
 
-/** Quadlet writes a space within a word as `\x20`. */
-const unescapeHex = (text: string): string =>
-  text.replace(/\\(?:x([\da-f]{2})|.)/gi, (whole, hex) =>
-    hex === undefined ? whole : `\\${String.fromCharCode(Number.parseInt(hex, 16))}`,
-  );
-
-function splitAtSemicolons(words: readonly string[]): string[][] {
+function splitAtSemicolons({ words, isValid }: ExecLine): string[][] {
   const commands: string[][] = [[]];
-  for (const word of words)
+  for (const word of isValid ? words : [])
     if (word === ";") commands.push([]);
     else commands.at(-1)?.push(word);
   return commands;

@@ -1,6 +1,7 @@
 import { artifactDirectory, filesDirectory } from "../../../core/lease/paths.ts";
 import { closureOf } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
+import { parseExecLine } from "../../../core/unit/exec-line.ts";
 import { ownFileSystem } from "../../../core/unit/mount.ts";
 import { expandSpecifiers } from "../../../core/unit/name.ts";
 import { contextOf, isSet, listOf, type ParseContext } from "../../../core/unit/parse-context.ts";
@@ -47,7 +48,7 @@ function startNeedsOf(unit: Unit, required: readonly Unit[], data: readonly stri
   const values = (key: string): string[] => listOf(ctx, "Service", key).map(({ value }) => value);
   const commands = ["ExecCondition", "ExecStartPre", "ExecStart", "ExecStartPost"]
     .flatMap(values)
-    .map(splitCommand);
+    .map((line) => parseExecLine(line, "keep"));
   const jobs = required.filter(({ type }) => type === "service").map(({ text }) => text);
   // The shipped templates feed their scripts to the shell on standard input.
   const preparation = [...jobs, ...values("ExecStartPre"), ...values("StandardInputText")].join("\n");
@@ -83,7 +84,7 @@ function startNeedsOf(unit: Unit, required: readonly Unit[], data: readonly stri
     };
   };
   const programs = commands.flatMap(({ isOptional, program }, index) => {
-    const earlier = [...jobs, ...commands.slice(0, index).map(({ rest }) => rest)].join("\n");
+    const earlier = [...jobs, ...commands.slice(0, index).flatMap(({ words }) => words.slice(1))].join("\n");
     return isOptional ? [] : [need("program", program, earlier, index === 0)];
   });
   // Without its programs parameter, postgresql.service looks for the server when it starts.
@@ -130,13 +131,6 @@ function startsUnprepared({ fleet, flotilla, parts, requires, order }: Unit, ctx
     earlier.every((name) => parts.includes(name) || /^network(-online)?\.target$/.test(name)) &&
     !ctx.file.entries.some((entry) => entry.kind === "assignment" && special.test(entry.key))
   );
-}
-
-function splitCommand(line: string): { isOptional: boolean; program: string; rest: string } {
-  const [, double, single, bare, rest = ""] =
-    /^(?:([-@:+!|]*"[^"]*")|([-@:+!|]*'[^']*')|(\S*))(.*)$/s.exec(line) ?? [];
-  const word = (double ?? single ?? bare ?? "").replace(/["']/g, "");
-  return { isOptional: /^[@:+!|]*-/.test(word), program: word.replace(/^[-@:+!|]+/, ""), rest };
 }
 
 /** systemd refuses to reload its units with less free space in /run. */
