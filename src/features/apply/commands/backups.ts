@@ -1,16 +1,13 @@
-import { parseUnitFile } from "../../../core/unit/file.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
+import type { Attachment } from "../../../core/unit/attachment.ts";
+import { parseWithDropIns } from "../../../core/unit/file.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { projectOf } from "../../containers/options/compose.ts";
 import type { Change } from "./plan.ts";
 
-function lacksBackup(
-  text: string,
-  files: readonly { kind: string; text?: string | undefined }[] = [],
-): boolean {
-  const dropIns = files.flatMap((file) => (file.kind === "drop-in" ? (file.text ?? []) : []));
-  const options = [text, ...dropIns]
-    .flatMap((one) => parseUnitFile(one, "unit file").entries)
-    .flatMap((entry) => (entry.kind === "assignment" && entry.section === "X-Flotilla" ? entry : []));
+function lacksBackup(text: string, files: UnitView["files"] | readonly Attachment[] = []): boolean {
+  const attachments = files.map((file) => ({ ...file, text: file.text ?? "" }));
+  const options = parseWithDropIns("unit", text, "unit file", attachments).sections.get("X-Flotilla") ?? [];
   const isSet = (name: string): boolean => Boolean(options.findLast(({ key }) => key === name)?.value);
   return isSet("Data") && !isSet("DataBackup");
 }
