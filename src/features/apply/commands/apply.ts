@@ -35,9 +35,9 @@ import {
   tellWarnings,
 } from "./review.ts";
 import { addReadOptions, type ReadOptions } from "./sources.ts";
-import { reach } from "./stages.ts";
 import { type Survey, survey } from "./survey.ts";
 import { takeTurn } from "./turn.ts";
+import { reach } from "./unit-states.ts";
 
 interface Options extends ReadOptions, PruneConsent {
   readonly dryRun?: boolean;

@@ -18,20 +18,10 @@ import { failuresOf, followRollout, rolloutFailed } from "../../rollouts/command
 import type { RolloutView } from "../../rollouts/routes/hooks.ts";
 import { describeEnd } from "./describe.ts";
 import { type Change, compareDefinitions, type Plan } from "./plan.ts";
+import { changesOf, divideStage, divideSteps, isRaised } from "./planned-requests.ts";
 import { createReplacement, remove } from "./replacement.ts";
-import {
-  attempt,
-  causesOf,
-  changesOf,
-  divideStage,
-  divideSteps,
-  isRaised,
-  nameOf,
-  needsVerification,
-  type Stage,
-  type Step,
-  setStates,
-} from "./stages.ts";
+import { causesOf, nameOf, needsVerification, type Stage, type Step } from "./stages.ts";
+import { attempt, setStates } from "./unit-states.ts";
 
 /** Maximum number of concurrent requests. */
 const REQUESTS_MAX = 8;

@@ -5,7 +5,7 @@ import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { DriftAnswer } from "../routes/hooks.ts";
-import { reach } from "./stages.ts";
+import { reach } from "./unit-states.ts";
 
 export type Drifts = DriftAnswer["drifts"];
 

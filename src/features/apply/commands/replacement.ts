@@ -5,8 +5,10 @@ import type { UnitFailure } from "../../../cli/units/wait.ts";
 import { supports } from "../../../core/format.ts";
 import { describeError } from "../../../util/error.ts";
 import type { Change, Plan } from "./plan.ts";
-import { displacedBy, nameOf, reach, setStates } from "./stages.ts";
+import { displacedBy } from "./planned-requests.ts";
+import { nameOf } from "./stages.ts";
 import { inheritedBy, planRestoration, planReturn, stillWanted } from "./succession.ts";
+import { reach, setStates } from "./unit-states.ts";
 
 export async function remove(session: Session, units: readonly UnitView[], timeoutMs: number): Promise<void> {
   if (units.length === 0) return;

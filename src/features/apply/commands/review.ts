@@ -18,8 +18,9 @@ import { describeMissedRename, describePlan, planAsJson } from "./describe.ts";
 import type { Tree } from "./directory.ts";
 import { requestCheck, requestDryRun } from "./dry-run.ts";
 import type { Plan } from "./plan.ts";
+import { requestsOf } from "./planned-requests.ts";
 import { type Drifts, describeDrift } from "./repair.ts";
-import { requestsOf, type Stage, stagesOf } from "./stages.ts";
+import { type Stage, stagesOf } from "./stages.ts";
 import type { Survey } from "./survey.ts";
 
 const flags = {

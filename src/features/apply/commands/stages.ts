@@ -1,57 +1,11 @@
 import { unitsInParts } from "../../../api/contract/parts.ts";
-import type { DesiredState, UnitView } from "../../../api/contract/unit.ts";
-import { callOnTerminal } from "../../../cli/machines/names.ts";
-import { print } from "../../../cli/output/terminal.ts";
-import type { Session } from "../../../cli/session.ts";
-import { throwOnFailures } from "../../../cli/units/failures.ts";
 import { submissionOf } from "../../../cli/units/resolve.ts";
-import { type Goal, type UnitFailure, waitForUnits } from "../../../cli/units/wait.ts";
-import { desires } from "../../../core/cluster/units.ts";
 import { type Catalog, closureOf, createCatalog } from "../../../core/schedule/catalog.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import type { PlannedRequest } from "../routes/hooks.ts";
-import { type Change, needsOf, type Plan } from "./plan.ts";
-import { inheritedBy, replacedBy } from "./succession.ts";
+import { type Change, needsOf } from "./plan.ts";
 
 export const nameOf = ({ name }: { readonly name: string }): string => name;
-
-/** Sets the desired state of each unit. */
-export async function setStates<Unit extends { readonly name: string }>(
-  { client }: Session,
-  units: readonly Unit[],
-  stateOf: (unit: Unit) => DesiredState,
-): Promise<void> {
-  for (const desired of desires) {
-    const names = units.filter((unit) => stateOf(unit) === desired).map(nameOf);
-    if (names.length > 0) await client.desire({ names, desired });
-  }
-}
-
-/** Waits for the units to reach the goal, and prints each that does. Returns the failures. */
-export async function attempt(
-  session: Session,
-  names: readonly string[],
-  goal: Goal,
-  timeoutMs: number,
-  revised: readonly string[] = [],
-): Promise<readonly UnitFailure[]> {
-  const onReached = (name: string, unit: UnitView | undefined) => {
-    const where = unit?.machine && goal !== "gone" ? ` on ${callOnTerminal(unit.machine)}` : "";
-    print(`Unit ${name} ${goal === "gone" ? "removed" : goal}${where}`);
-  };
-  return waitForUnits(session, { names, revised, goal, timeoutMs, isPatient: false, onReached });
-}
-
-/** Like `attempt`, but throws if any unit fails. */
-export async function reach(
-  session: Session,
-  names: readonly string[],
-  goal: Goal,
-  timeoutMs: number,
-): Promise<void> {
-  await throwOnFailures(session, await attempt(session, names, goal, timeoutMs), timeoutMs);
-}
 
 /** The changes of one group: they are on one machine, and pass or fail together. */
 export interface Step {
@@ -184,76 +138,4 @@ export function causesOf(failed: readonly string[], stages: readonly Stage[]): R
     }
   }
   return causes;
-}
-
-// The requests into which a plan is divided. The real run sends them, and the dry run has them checked.
-
-const rankOf = (state: DesiredState): number => desires.indexOf(state);
-const formerOf = ({ known }: Change): DesiredState => known?.desired ?? "inactive";
-const isLowered = (change: Change): boolean => rankOf(change.desired) < rankOf(formerOf(change));
-export const isRaised = (change: Change): boolean => rankOf(change.desired) > rankOf(formerOf(change));
-
-export const changesOf = (steps: Stage): Change[] => steps.flatMap((step) => step.changes);
-
-/** The removed units that stop first, to make room for new ones. */
-export const displacedBy = (plan: Plan): UnitView[] =>
-  [...new Set([...replacedBy(plan).keys(), ...inheritedBy(plan).keys()])].filter(
-    ({ desired }) => desired !== "inactive",
-  );
-
-/** The units of a stage that stop first, the steps that change at once, and those that are rolled out. */
-export const divideStage = (stage: Stage): { lowered: Change[]; plain: Stage; rolling: Stage } => ({
-  lowered: changesOf(stage).filter(isLowered),
-  plain: stage.filter(({ rolled }) => rolled.length === 0),
-  rolling: stage.filter(({ rolled }) => rolled.length > 0),
-});
-
-/**
- * The submissions of definitions that are not rolled out, and the units that start afterwards. Each verified group has
- * its own request.
- */
-export function divideSteps(steps: Stage): { submissions: Change[][]; started: Change[] } {
-  const groups = steps.map(({ changes, rolled }) => changes.filter((one) => !rolled.includes(one)));
-  const verified = groups.filter((group) => group.some(needsVerification));
-  const others = groups.filter((group) => !group.some(needsVerification)).flat();
-  return {
-    submissions: [others, ...verified]
-      .map((group) => group.filter(({ contents }) => contents !== "same"))
-      .filter(({ length }) => length > 0),
-    started: changesOf(steps).filter((one) => isRaised(one) || one.isRetried),
-  };
-}
-
-/** All requests of a run in which nothing fails, in order. */
-export function requestsOf(plan: Plan, stages: readonly Stage[]): PlannedRequest[] {
-  const request = (action: PlannedRequest["action"], units: readonly { name: string }[]): PlannedRequest[] =>
-    units.length === 0 ? [] : [{ action, names: units.map(nameOf) }];
-  const setStates = (changes: readonly Change[]): PlannedRequest[] =>
-    desires.flatMap((state) =>
-      request(
-        state,
-        changes.filter(({ desired }) => desired === state),
-      ),
-    );
-  const change = (steps: Stage): PlannedRequest[] => {
-    const { submissions, started } = divideSteps(steps);
-    return [...submissions.flatMap((group) => request("submit", group)), ...setStates(started)];
-  };
-  const holders = inheritedBy(plan);
-  return [
-    ...request("inactive", displacedBy(plan)),
-    ...request("destroy", [...holders.keys()]),
-    ...stages
-      .map(divideStage)
-      .flatMap(({ lowered, plain, rolling }) => [
-        ...setStates(lowered),
-        ...change(plain),
-        ...rolling.flatMap(({ rolled }) => request("roll", rolled)),
-        ...rolling.flatMap((step) => change([step])),
-      ]),
-    ...request(
-      "destroy",
-      plan.removed.filter((unit) => !holders.has(unit)),
-    ),
-  ];
 }

@@ -1,0 +1,45 @@
+import type { DesiredState, UnitView } from "../../../api/contract/unit.ts";
+import { callOnTerminal } from "../../../cli/machines/names.ts";
+import { print } from "../../../cli/output/terminal.ts";
+import type { Session } from "../../../cli/session.ts";
+import { throwOnFailures } from "../../../cli/units/failures.ts";
+import { type Goal, type UnitFailure, waitForUnits } from "../../../cli/units/wait.ts";
+import { desires } from "../../../core/cluster/units.ts";
+import { nameOf } from "./stages.ts";
+
+/** Sets the desired state of each unit. */
+export async function setStates<Named extends { readonly name: string }>(
+  { client }: Session,
+  units: readonly Named[],
+  stateOf: (unit: Named) => DesiredState,
+): Promise<void> {
+  for (const desired of desires) {
+    const names = units.filter((unit) => stateOf(unit) === desired).map(nameOf);
+    if (names.length > 0) await client.desire({ names, desired });
+  }
+}
+
+/** Waits for the units to reach the goal, and prints each that does. Returns the failures. */
+export async function attempt(
+  session: Session,
+  names: readonly string[],
+  goal: Goal,
+  timeoutMs: number,
+  revised: readonly string[] = [],
+): Promise<readonly UnitFailure[]> {
+  const onReached = (name: string, unit: UnitView | undefined) => {
+    const where = unit?.machine && goal !== "gone" ? ` on ${callOnTerminal(unit.machine)}` : "";
+    print(`Unit ${name} ${goal === "gone" ? "removed" : goal}${where}`);
+  };
+  return waitForUnits(session, { names, revised, goal, timeoutMs, isPatient: false, onReached });
+}
+
+/** Like `attempt`, but throws if any unit fails. */
+export async function reach(
+  session: Session,
+  names: readonly string[],
+  goal: Goal,
+  timeoutMs: number,
+): Promise<void> {
+  await throwOnFailures(session, await attempt(session, names, goal, timeoutMs), timeoutMs);
+}
