@@ -13,7 +13,7 @@ import {
   tellError,
 } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
-import { FlotillaError } from "../../../util/error.ts";
+import { FlotillaError, hasCode } from "../../../util/error.ts";
 import { deliverArtifacts } from "../../artifacts/commands/deliver.ts";
 import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
 import { tellFindings } from "../../replica-sets/commands/replica-set.ts";
@@ -67,8 +67,7 @@ async function apply(directory: string, options: Options, command: Command): Pro
 const explainRole =
   ({ dryRun }: Options) =>
   (error: unknown): never => {
-    if (!dryRun || !(error instanceof FlotillaError) || !error.message.endsWith("role operate is required"))
-      throw error;
+    if (!dryRun || !hasCode(error, "forbidden")) throw error;
     throw new FlotillaError(error.code, error.message, {
       hint: "a dry run of containers runs Podman on the machines; check an untrusted Compose file with flotillactl render compose.yaml, which needs no token",
     });

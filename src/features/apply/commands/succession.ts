@@ -89,6 +89,9 @@ const possessionsOf = (unit: Unit): readonly string[] =>
     ? [...unit.parts, ...(unit.flotilla.data?.directories ?? []), ...dataOf(unit)]
     : [];
 
+const mentions = ({ text = "" }: UnitView, name: string): boolean =>
+  text.split(/[^\w:.@\\-]+/).includes(name);
+
 /** A removed unit that starts or names another shares its successor, as a timer does with its service. */
 function findSuccessors(removed: readonly UnitView[], find: (old: Unit) => Change | undefined): Successors {
   const definitions = new Map(removed.map((old) => [old, parseKnown(old)]));
@@ -100,7 +103,7 @@ function findSuccessors(removed: readonly UnitView[], find: (old: Unit) => Chang
   }
   for (const [{ name }, successor] of successors)
     for (const other of removed)
-      if (!successors.has(other) && (catalog.wanters(name).has(other.name) || other.text?.includes(name)))
+      if (!successors.has(other) && (catalog.wanters(name).has(other.name) || mentions(other, name)))
         successors.set(other, successor);
   return successors;
 }
