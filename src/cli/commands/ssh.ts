@@ -6,7 +6,7 @@ import { FlotillaError } from "../../util/error.ts";
 import { atLeast } from "../arguments/change-options.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
 import { parseUnitArgument } from "../arguments/unit-args.ts";
-import { machineSshArguments, SSH_FAILED, sshStatus } from "../connection/machine-ssh.ts";
+import { aliasHint, machineSshArguments, SSH_FAILED, sshStatus } from "../connection/machine-ssh.ts";
 import { startSsh } from "../connection/system-ssh.ts";
 import { exitCodes, usageError } from "../exit.ts";
 import { callMachine, machinesCalled } from "../machines/names.ts";
@@ -111,7 +111,7 @@ async function ssh(words: readonly string[], options: Options, command: Command)
       "ssh-unreachable",
       `SSH to ${callMachine(machine)} failed, or the remote command exited with status ${code}`,
       {
-        hint: "see the ssh message above; if the host key was changed on purpose, update it with flotillactl machine add",
+        hint: `see the ssh message above; ${aliasHint(global, machine)}; if the host key was changed on purpose, update it with flotillactl machine add`,
       },
     );
   process.exitCode = code ?? exitCodes.failed;

@@ -11,11 +11,22 @@ import { notStarted, ownDirectory, parseDestination, sshArguments } from "./syst
 /** The exit status of ssh for its own errors. A remote command may also end with it. */
 export const SSH_FAILED = 255;
 
+const hostOf = (options: GlobalOptions, { address }: MachineView): string =>
+  options.publicAddresses?.[address] ?? address;
+
+/** Bootstrap may have logged in through an alias, which the cluster does not know. */
+export const aliasHint = (options: GlobalOptions, machine: MachineView): string =>
+  `if ~/.ssh/config has an alias for the machine, add ${hostOf(options, machine)} to its Host line`;
+
+/** The hint for a command that needs root and did not start. */
+export const loginHint = (options: GlobalOptions, machine: MachineView, status: number | null): string =>
+  `${status === SSH_FAILED ? aliasHint(options, machine) : "this command needs a login as root or with sudo"}; try flotillactl ssh ${machine.address}`;
+
 /** The arguments of ssh for a machine of the cluster, without the remote command. */
 export function machineSshArguments(options: GlobalOptions, machine: MachineView, port?: number): string[] {
   const directory = ownDirectory();
   const defaults = { User: machine.user, Port: String(machine.port) };
-  const to = { host: options.publicAddresses?.[machine.address] ?? machine.address, port, user: undefined };
+  const to = { host: hostOf(options, machine), port, user: undefined };
   return [
     ...jumpOver(options),
     ...pinned(machine, directory),

@@ -3,7 +3,7 @@ import { join, posix } from "node:path";
 import { createInterface } from "node:readline";
 import type { MachineView } from "../../../api/contract/machine.ts";
 import type { GlobalOptions } from "../../../cli/arguments/global-options.ts";
-import { machineSshArguments, sshStatus } from "../../../cli/connection/machine-ssh.ts";
+import { loginHint, machineSshArguments, sshStatus } from "../../../cli/connection/machine-ssh.ts";
 import { startSsh } from "../../../cli/connection/system-ssh.ts";
 import { tellOnInterrupt, usageError } from "../../../cli/exit.ts";
 import { callMachine, findMachine } from "../../../cli/machines/names.ts";
@@ -196,7 +196,7 @@ const runnerOn =
     const status = await sshStatus(child, signal);
     if (!login.hasStarted())
       throw new FlotillaError("ssh-unreachable", `SSH to ${callMachine(machine)} failed: ${login.text()}`, {
-        hint: `this command needs a login as root or with sudo; try flotillactl ssh ${machine.address}`,
+        hint: loginHint(options, machine, status),
       });
     if (status === 0) return lines;
     throw new FlotillaError("compose-import", errors.slice(-3).join("; ") || `exit status ${status}`, {

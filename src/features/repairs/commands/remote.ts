@@ -4,7 +4,12 @@ import type { Client } from "../../../api/client/client.ts";
 import type { MachineView } from "../../../api/contract/machine.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import type { GlobalOptions } from "../../../cli/arguments/global-options.ts";
-import { machineSshArguments, SSH_FAILED, sshStatus } from "../../../cli/connection/machine-ssh.ts";
+import {
+  loginHint,
+  machineSshArguments,
+  SSH_FAILED,
+  sshStatus,
+} from "../../../cli/connection/machine-ssh.ts";
 import { startSsh } from "../../../cli/connection/system-ssh.ts";
 import { exitCodes, usageError } from "../../../cli/exit.ts";
 import { callMachine, findMachine } from "../../../cli/machines/names.ts";
@@ -93,7 +98,7 @@ export function startRemote(
     throw new FlotillaError(
       "ssh-unreachable",
       `SSH to ${callMachine(machine)} failed: ${login.text() || `exit status ${code ?? SSH_FAILED}`}`,
-      { hint: `this command needs a login as root or with sudo; try flotillactl ssh ${machine.address}` },
+      { hint: loginHint(options, machine, code) },
     );
   });
   return { child, stdout, stderr, status };
