@@ -97,8 +97,8 @@ export const isFromKeyFile = (
 const expectedHostKey = async (run: Run, machine: ListedMachine): Promise<string | undefined> =>
   machine.hostKey ??
   run.state.hostKey(placeOf(machine)) ??
-  (run.knownHostsFile === undefined ? undefined : await knownHostKey(machine, run.knownHostsFile)) ??
-  (await knownHostKey(machine, join(homedir(), ".ssh/known_hosts")));
+  (run.knownHostsFile === undefined ? undefined : (await knownHostKeys(machine, run.knownHostsFile))[0]) ??
+  (await knownHostKeys(machine, join(homedir(), ".ssh/known_hosts")))[0];
 
 /** Pins the key that a machine has shown. Asks first if the key was not expected, and reports a refusal. */
 async function trustHostKey(
@@ -129,17 +129,17 @@ async function trustHostKey(
 
 const placeOf = ({ address, port }: ListedMachine): string => `${address}:${port}`;
 
-/** The strongest key for the machine in the operator's known_hosts. ssh-keygen can also read hashed lines. */
-async function knownHostKey(machine: ListedMachine, file: string): Promise<string | undefined> {
+/** The machine's keys in a known_hosts file, strongest first. ssh-keygen can also read hashed lines. */
+async function knownHostKeys(machine: ListedMachine, file: string, alias?: string): Promise<string[]> {
   const [address, port] = [operatorAddress(machine), machine.port];
-  const host = port === 22 ? address : `[${address}]:${port}`;
+  const host = alias ?? (port === 22 ? address : `[${address}]:${port}`);
   // ssh-keygen fails if there is no key. It may also be missing.
   const found = await promisify(execFile)("ssh-keygen", ["-F", host, "-f", file]).catch(() => undefined);
   const lines = (found?.stdout ?? "").split("\n").filter((line) => /^[^#@\s]\S* \S+ \S+/.test(line));
   const keys = lines.map((line) => line.split(" ").slice(1, 3).join(" "));
   const order: readonly string[] = [...hostKeyPreference(undefined), "ssh-rsa"];
   const rank = (key: string) => order.indexOf(key.split(" ")[0] ?? "");
-  return keys.filter((key) => rank(key) >= 0).sort((a, b) => rank(a) - rank(b))[0];
+  return keys.filter((key) => rank(key) >= 0).sort((a, b) => rank(a) - rank(b));
 }
 
 /** The operator's connection to a machine of cluster.toml. */
@@ -169,9 +169,12 @@ export async function withLogins<Result>(
     const listed = run.file.machines.map((machine) => ({ machine }));
     const logins = await forEachMachine(run, listed, async ({ machine }) => {
       const expected = await expectedHostKey(run, machine);
-      const login = await logInExpecting(run, machine, expected);
+      const login =
+        expected === undefined
+          ? await logInUnpinned(run, machine)
+          : { ...(await logInExpecting(run, machine, expected)), isExpected: true };
       opened.push(login.connection);
-      return { ...login, machine, isExpected: expected !== undefined };
+      return { ...login, machine };
     });
     const trusted: Login[] = [];
     for (const login of logins) if (await trustHostKey(run, login)) trusted.push(login);
@@ -182,11 +185,40 @@ export async function withLogins<Result>(
   }
 }
 
+/** UserKnownHostsFile and HostKeyAlias of ssh's configuration. */
+export interface KnownHosts {
+  readonly files: readonly string[];
+  readonly alias?: string | undefined;
+}
+
+/** Expects a key that ssh's configuration leads to. Another key draws only a warning, because 0.9.0 accepted it. */
+async function logInUnpinned(
+  run: Run,
+  machine: ListedMachine,
+): Promise<Omit<Login, "machine"> & { readonly isExpected: boolean }> {
+  const target = { ...machine, address: operatorAddress(machine) };
+  const { files, alias } = run.configuredKnownHosts(target);
+  const keysByFile = await Promise.all(files.map((file) => knownHostKeys(machine, file, alias)));
+  const keys = keysByFile.flat();
+  const login = await logIn(run, { ...target, hostKey: keys[0] }).catch((error: unknown) => {
+    if (!hasCode(error, "host-key-changed")) throw error;
+    return logIn(run, target);
+  });
+  const isExpected = keys.includes(login.hostKey);
+  const file = files.find((_file, index) => keysByFile[index]?.length);
+  if (!isExpected && file !== undefined)
+    run.report.warn(machine.name, {
+      message: `host key ${parseHostKey(login.hostKey).fingerprint} differs from the key of ${alias ?? target.address} in ${file}`,
+      hint: "if the machine was reinstalled, correct that file; otherwise another host may be impersonating it",
+    });
+  return { ...login, isExpected };
+}
+
 /** A changed host key is accepted if the cluster has pinned it, as after `machine add`, and cluster.toml names no other. */
 async function logInExpecting(
   run: Run,
   machine: ListedMachine,
-  hostKey: string | undefined,
+  hostKey: string,
 ): Promise<Omit<Login, "machine">> {
   const target = { ...machine, address: operatorAddress(machine) };
   try {

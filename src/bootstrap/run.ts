@@ -5,7 +5,7 @@ import { type Clock, sleep } from "../util/clock.ts";
 import { limitConcurrency } from "../util/concurrency.ts";
 import { describeError, FlotillaError, hasCode } from "../util/error.ts";
 import type { ClusterFile } from "./cluster-file.ts";
-import type { Login, NamedKeys, SystemLogin } from "./login.ts";
+import type { KnownHosts, Login, NamedKeys, SystemLogin } from "./login.ts";
 import type { StateDirectory } from "./state-dir.ts";
 import type { Site } from "./survey.ts";
 import type { MachineProblem } from "./verdict.ts";
@@ -85,6 +85,7 @@ export interface Run {
   readonly state: StateDirectory;
   readonly keys: NamedKeys;
   logInWithSsh(run: Run, login: SystemLogin): Promise<Omit<Login, "machine">>;
+  configuredKnownHosts(target: SystemLogin["target"]): KnownHosts;
   /** Read before ~/.ssh/known_hosts. */
   readonly knownHostsFile: string | undefined;
   readonly jump: Jump | undefined;

@@ -1,11 +1,11 @@
 import { once } from "node:events";
-import { renameSync, writeFileSync } from "node:fs";
+import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseClusterFile } from "../../src/bootstrap/cluster-file.ts";
 import { withLogins } from "../../src/bootstrap/login.ts";
-import { logInWithSsh } from "../../src/cli/connection/operator-ssh.ts";
+import { configuredKnownHosts, logInWithSsh } from "../../src/cli/connection/operator-ssh.ts";
 import { systemClock } from "../../src/util/clock.ts";
 import { sshServer } from "./ssh-server.ts";
 
@@ -18,29 +18,35 @@ renameSync(`${identity}.pub`, `${key}.pub`);
 Object.assign(process.env, { HOME: home, TMPDIR: home, SSH_AUTH_SOCK: "" });
 test.after(end);
 
-/** Returns "logged in", or the error. */
-async function logIn(config: string, listed?: string, sshPort = port): Promise<string> {
+const options = { sshTimeout: 10, strictHostKeyChecking: true };
+
+/** Returns the warnings, questions and errors, and "logged in" after a success. */
+async function logIn(config: string, listed?: string, settings = {}): Promise<string> {
   writeFileSync(`${home}/.ssh/config`, `${config}\n`, { mode: 0o600 });
   const machine = {
     name: "m1",
     address: "127.0.0.1",
-    port: sshPort,
+    port,
     member: true,
     ssh_host: "box",
     host_key: hostKey,
+    ...settings,
   };
-  const failures: string[] = [];
+  const events: string[] = [];
+  const record = (_machine, { message }) => events.push(message);
   const run = {
     file: parseClusterFile({ name: "test", machine: [machine] }, "cluster.toml"),
     keys: { listed },
-    state: { pinHostKey: () => {} },
-    report: { fail: (_machine, { message }) => failures.push(message) },
+    state: { hostKey: () => undefined, pinHostKey: () => {} },
+    report: { fail: record, warn: record, changed: () => {} },
+    confirm: async () => events.push("asked") > 0,
     progress: () => {},
     clock: systemClock,
     signal: new AbortController().signal,
-    logInWithSsh: (...args) => logInWithSsh({ sshTimeout: 10 }, ...args),
+    logInWithSsh: (...args) => logInWithSsh(options, ...args),
+    configuredKnownHosts: (target) => configuredKnownHosts(options, target),
   };
-  return withLogins(run, async (logins) => (logins.length === 1 ? "logged in" : failures.join()));
+  return withLogins(run, async (logins) => [...events, ...logins.map(() => "logged in")].join());
 }
 
 test("a Match block for the alias applies", async () =>
@@ -68,9 +74,26 @@ test("a closed port is reported as an unreachable machine", async () => {
   const closedPort = server.address().port;
   await once(server.close(), "close");
   assert.match(
-    await logIn(`IdentityFile ${key}`, undefined, closedPort),
+    await logIn(`IdentityFile ${key}`, undefined, { port: closedPort }),
     /cannot reach the machine: .*refused/,
   );
+});
+
+test("UserKnownHostsFile and HostKeyAlias confirm a host key, or warn of a changed one", async () => {
+  const otherKey = readFileSync(`${key}.pub`, "utf8").trim();
+  for (const [setting, file, name] of [
+    [`UserKnownHostsFile /dev/null "${home}/my hosts"`, "my hosts", `[127.0.0.1]:${port}`],
+    ["HostKeyAlias other", ".ssh/known_hosts", "other"],
+  ]) {
+    const logInKnowing = (...keys: string[]): Promise<string> => {
+      writeFileSync(`${home}/${file}`, keys.map((line) => `${name} ${line}\n`).join(""));
+      return logIn(`Host box\n${setting}`, key, { host_key: undefined });
+    };
+    assert.is(await logInKnowing(), "asked,logged in");
+    assert.is(await logInKnowing(hostKey), "logged in");
+    assert.is(await logInKnowing(otherKey, hostKey), "logged in");
+    assert.match(await logInKnowing(otherKey), new RegExp(`differs from .*${file},asked,logged in$`));
+  }
 });
 
 test.run();

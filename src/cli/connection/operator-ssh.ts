@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Login, SystemLogin } from "../../bootstrap/login.ts";
+import type { KnownHosts, Login, SystemLogin } from "../../bootstrap/login.ts";
 import type { Run } from "../../bootstrap/run.ts";
 import { parseHostKey } from "../../core/machine/ssh/host-key.ts";
 import { scaleTimeout } from "../../core/machine/ssh/lifetime.ts";
@@ -13,7 +13,7 @@ import {
   silenceLimitMs,
   type Target,
 } from "../../core/machine/ssh/ssh.ts";
-import { FlotillaError } from "../../util/error.ts";
+import { FlotillaError, hasCode } from "../../util/error.ts";
 import { readSettings } from "../../util/text-file.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
 import { openMaster } from "./ssh-master.ts";
@@ -99,6 +99,26 @@ export async function logInWithSsh(
   return { ...login, hostKey: parseHostKey(readSettings(knownHosts).replace(/^\S+/, "")).line };
 }
 
+export function configuredKnownHosts(
+  global: GlobalOptions,
+  { address, user, port, sshHost: host = address }: SystemLogin["target"],
+): KnownHosts {
+  try {
+    const { configuration } = directTo(
+      address,
+      sshArguments(global, { host, port, user }, {}, ownDirectory()),
+    );
+    return {
+      // ssh -G does not quote a path that contains a space.
+      files: /^userknownhostsfile (.+)/m.exec(configuration)?.[1]?.split(/ (?=\/)/) ?? [],
+      alias: /^hostkeyalias (.+)/m.exec(configuration)?.[1],
+    };
+  } catch (error) {
+    if (hasCode(error, "ssh-missing")) return { files: [] };
+    throw error;
+  }
+}
+
 function readConfiguration(args: readonly string[]): string {
   const { error, stdout } = spawnSync("ssh", ["-G", ...args], { encoding: "utf8" });
   if (error) throw notStarted(error);
@@ -123,7 +143,13 @@ function explainFailure(
     /for the (\S+) key sent by the remote host is; (SHA256:[\w+/]+)/.exec(stderr) ?? [];
   if (type && fingerprint && target.hostKey && stderr.includes("Host key for pinned has changed"))
     return hostKeyChanged({ type, fingerprint }, parseHostKey(target.hostKey), at);
-  if (/Permission denied \(|Too many authentication failures/.test(stderr))
+  // The advice is part of the message, because callers replace the hint.
+  if (stderr.includes("Too many authentication failures"))
+    return new FlotillaError(
+      "machine-auth-failed",
+      `${stderr}; to offer only one key, set IdentityFile and "IdentitiesOnly yes" in ~/.ssh/config`,
+    );
+  if (stderr.includes("Permission denied ("))
     return new FlotillaError(isKeyRejected ? "machine-auth-failed" : "identity-missing", stderr);
   if (!hasOwnRoute && /connect to host|timed out during banner exchange/.test(stderr))
     return new FlotillaError("machine-unreachable", `cannot reach the machine: ${stderr}`, { at });

@@ -24,7 +24,7 @@ import { describeError, FlotillaError } from "../../util/error.ts";
 import { isSealed } from "../../util/private-key.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
 import { noteContext } from "../connection/contexts.ts";
-import { logInWithSsh } from "../connection/operator-ssh.ts";
+import { configuredKnownHosts, logInWithSsh } from "../connection/operator-ssh.ts";
 import { findPassphrase } from "../connection/passphrase.ts";
 import { openJump } from "../connection/tunnel.ts";
 import { formatTable } from "../output/table.ts";
@@ -119,6 +119,7 @@ export async function withMachines<Result>(
       state,
       keys: { given: given && resolvePath(".", given), listed: file.identityFile },
       logInWithSsh: (run, login) => logInWithSsh(global, run, login),
+      configuredKnownHosts: (target) => configuredKnownHosts(global, target),
       knownHostsFile: global.knownHostsFile && resolvePath(".", global.knownHostsFile),
       jump,
       report,
