@@ -12,7 +12,7 @@ import { definitionOn } from "../../core/schedule/view.ts";
 import { portClaim } from "../../core/unit/claim.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { describeError } from "../../util/error.ts";
-import { privatePortOf } from "../containers/decisions/published-ports.ts";
+import { containerPortOf, privatePortOf } from "../containers/decisions/published-ports.ts";
 import { isProxy } from "../proxy/options.ts";
 import { type Crashes, createCrashLoopDetector, recordCrashes } from "./controller/crashes.ts";
 import { unlessCutOff } from "./controller/cut-off.ts";
@@ -269,6 +269,7 @@ async function probePorts(leader: Leader, check: PortCheck): Promise<PortResult>
       isRouted: clients.length > 0,
       isHealthChecked,
       isForwarded: port === privatePortOf(unit),
+      containerPort: containerPortOf(unit, port),
       mayBeLocal,
       ...neighboursOf(view, unit),
     };

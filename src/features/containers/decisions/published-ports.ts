@@ -1,6 +1,6 @@
 // Which ports of containers a machine's firewall must admit, and whether their clients can reach them.
 
-import { contextOf, valuesOf } from "../../../core/unit/parse-context.ts";
+import { contextOf, listOf, valuesOf } from "../../../core/unit/parse-context.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { recordedGeneration } from "../options/compose.ts";
 
@@ -26,6 +26,15 @@ function rangesOf(unit: Unit): PortRange[] {
       ...(first ? { first: Number(first), last: Number(last) } : ephemeral),
     };
   });
+}
+
+/** The container's port to which this TCP port of the machine leads. */
+export function containerPortOf(unit: Unit, port: number): number | undefined {
+  for (const { value } of listOf(contextOf(unit), "X-Container", "PublishPort")) {
+    const [, first, last = first, target] = /(\d+)(?:-(\d+))?:(\d+)(?:-\d+)?(?:\/tcp)?$/.exec(value) ?? [];
+    if (Number(first) <= port && port <= Number(last)) return Number(target) + port - Number(first);
+  }
+  return undefined;
 }
 
 const isLoopback = ({ address = "" }: PortRange): boolean => address.startsWith("127.") || address === "::1";

@@ -30,6 +30,8 @@ interface PortFacts {
   readonly isHealthChecked: boolean;
   /** Whether the cluster forwards connections to the port, which is meant to be on loopback. */
   readonly isForwarded?: boolean;
+  /** The port of a container to which it leads. */
+  readonly containerPort?: number | undefined;
   /** Whether a listener on loopback draws only a warning. */
   readonly mayBeLocal?: boolean;
 }
@@ -105,16 +107,19 @@ export const hasRival = (facts: PortFacts): boolean => sortListeners(facts).riva
 
 /** Undefined: the port is served. */
 export function judgePort(facts: PortFacts, attempts: readonly Attempt[]): PortFault | undefined {
-  const { port } = facts;
+  const { port, containerPort } = facts;
   const { own, foreign, isExposed, isServed, rival } = sortListeners(facts);
   if (rival) return heldBy(rival);
   if (isServed) return undefined;
   const failed = attempts.filter(({ error }) => error !== undefined);
   if (failed.length < attempts.length) return unreachable(port, failed);
+  const target = containerPort
+    ? `; it leads to port ${containerPort} of the container, where the service must listen on all addresses (0.0.0.0)`
+    : "";
   if (isExposed || facts.isForwarded)
     return {
       kind: "closed",
-      reason: `port ${port} accepts no connections at the machine's address: ${failed[0]?.error}`,
+      reason: `port ${port} accepts no connections at the machine's address: ${failed[0]?.error}${target}`,
     };
   const advice = `make the service listen on all addresses (0.0.0.0 or ::)${facts.isRouted ? "" : ", or remove Port="}`;
   if (own.length > 0)

@@ -309,4 +309,12 @@ test("a working port costs one command every 30 s", async () => {
   assert.equal(world.calls, ["list", "list", "list"]);
 });
 
+test("a closed port of a container is reported with the container's own port", async () => {
+  const { world, start, pass, view } = await scene(UPSTREAM);
+  world.error = () => "Connection refused";
+  await start({ [name]: app("[X-Container]\nPublishPort=8080:53/udp\nPublishPort=8079-8080:80-81\n") });
+  await pass(5_000);
+  assert.match(JSON.stringify(view()), /port 81 of the container, .* on all addresses/);
+});
+
 test.run();
