@@ -13,6 +13,7 @@ import { imageInstaller } from "./scripts/image.ts";
 import { withPinnedMounts } from "./scripts/pinned-mounts.ts";
 import { pruneRecovery } from "./scripts/pruned.ts";
 import { staleNetworkRemoval } from "./scripts/stale-networks.ts";
+import { startingPortRefusal } from "./scripts/starting-ports.ts";
 import { withSuppliedScript } from "./scripts/supplied-script.ts";
 
 /** Where distributions put podman's generator. */
@@ -123,7 +124,7 @@ export const hooks: ScriptHooks = {
   bundleInstaller: imageInstaller,
   extendUnit: (view, stored, machine) => {
     const supplied = withSuppliedScript(stored, view.catalog.get(stored.name)?.flotilla.image);
-    const steps = [staleNetworkRemoval, bridgeAdmission, pruneRecovery].map((of) =>
+    const steps = [staleNetworkRemoval, bridgeAdmission, pruneRecovery, startingPortRefusal].map((of) =>
       of(view, stored, machine),
     );
     return { record: steps.reduce(withAddedSteps, withPinnedMounts(view, supplied)) };
