@@ -13,7 +13,7 @@ test("a single machine whose log is lost forms a new cluster, and its services k
   await run(`flotillactl init ${machine.address} --yes`);
   await run(`sed -i -E 's/size = "[0-9]+G"/size = "2G"/' cluster.toml && ${deploy}`);
   await run("echo precious >/var/lib/store/note", { on: "m1" });
-  await run("systemctl stop flotillad && mv /var/lib/flotilla /var/lib/flotilla.old", { on: "m1" });
+  await run("systemctl disable --now flotillad && mv /var/lib/flotilla /var/lib/flotilla.old", { on: "m1" });
   await run("mv ./*.flotilla former");
   await machine.reboot();
   await machine.waitUp();
