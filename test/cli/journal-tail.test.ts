@@ -63,4 +63,26 @@ test("after a rollback, the lines are those of the revision that failed", async 
   assert.is(await linesFor("x.service is unhealthy on 192.0.2.1: HTTP 500"), undefined);
 });
 
+test("systemd's restarts do not crowd out the program's reason", async () => {
+  const reason = "Error: unrecognized directive: heder";
+  const failed = "x.service: Failed with result 'exit-code'.";
+  const attempts = [1, 2, 3, 4, 5].flatMap((count) => [
+    "Starting x.service - Proxy...",
+    reason,
+    "x.service: Main process exited, code=exited, status=1/FAILURE",
+    failed,
+    "Failed to start x.service - Proxy.",
+    `x.service: Scheduled restart job, restart counter is at ${count}.`,
+    "Stopped x.service - Proxy.",
+  ]);
+  const { name, unit } = shortfall("failed");
+  const undone = { reason: "x.service failed on 192.0.2.1: systemd reports sub=failed" };
+  const rollback = { name, unit: { ...unit, undone }, verdict: { kind: "undone" } };
+  for (const end of [["x.service: Start request repeated too quickly.", failed], [reason]])
+    for (const failure of [shortfall("failed"), rollback]) {
+      const words = await journalTails(saying([...attempts, ...end].join("\n")), [failure]);
+      assert.match(words.get(name).join("\n"), reason);
+    }
+});
+
 test.run();

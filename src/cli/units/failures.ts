@@ -14,41 +14,45 @@ import type { UnitFailure } from "./wait.ts";
 /** The number of failed units whose journals are shown, and the number of lines for each. */
 const UNITS_MAX = 3;
 const LINES = 6;
-/** How many lines are searched for the failure after a rollback. */
-const LINES_AFTER_ROLLBACK = 200;
+/** How many lines are searched for a failure and its reason. */
+const SEARCHED_LINES = 200;
 const LIMIT_MS = 5_000;
 /** Podman's events and its helpers' remarks follow a container's last words, and would crowd them out. */
 const podmanNoise =
   /^(\S+ \S+ \S+ \S+ m=\+[\d.]+ (container|image|volume|network) |conmon \w+ <nwarn>|[\da-f]{64}$)|: Killing process \d+ \((conmon|podman)\)/;
-const NOISE_LINES = 30;
+const REASON_LINES = 2;
+const systemdJob = /^(Start(ing|ed)|Stopp(ing|ed)|Reload(ing|ed| failed for)|Failed to start) /;
+
+/** The end of a journal. If systemd's reports fill it, the last lines of the program precede them. */
+function excerptOf(journal: readonly string[], unit: string): readonly string[] {
+  // systemd repeats its warnings each time it reads the unit.
+  const lines = journal.filter(
+    (line, index) => !podmanNoise.test(line) && journal.lastIndexOf(line) === index,
+  );
+  const isOutput = (line: string): boolean => !line.includes(`${unit}:`) && !systemdJob.test(line);
+  const last = lines.slice(-LINES);
+  return last.some(isOutput) ? last : [...lines.filter(isOutput).slice(-REASON_LINES), ...last];
+}
 
 /** The last lines of a unit's journal on a machine. Never rejects, because the error about the unit is useful without them. */
 export async function journalTailOf(
   session: Pick<Session, "client" | "clock">,
   unit: string,
   machine: string,
-  count: number = LINES,
 ): Promise<readonly string[]> {
-  const isNoise = (line: string): boolean => podmanNoise.test(line);
-  const last = await lastLinesOf(session, unit, machine, count);
-  if (!last.some(isNoise)) return last;
-  const more = await lastLinesOf(session, unit, machine, count + NOISE_LINES);
-  return more.filter((line) => !isNoise(line)).slice(-count);
+  return excerptOf(await lastLinesOf(session, unit, machine), unit);
 }
 
 async function lastLinesOf(
   { client, clock }: Pick<Session, "client" | "clock">,
   unit: string,
   machine: string,
-  count: number,
 ): Promise<readonly string[]> {
   let text = "";
-  const query = { units: [unit], machine, lines: count, output: "cat", follow: false } as const;
+  const query = { units: [unit], machine, lines: SEARCHED_LINES, output: "cat", follow: false } as const;
   const reading = client.journal(query, (chunk) => void (text += chunk));
   await Promise.allSettled([withDeadline(reading, { clock, limitMs: LIMIT_MS, what: "journal", at: unit })]);
-  const lines = text.split("\n").filter((line) => line.trim() !== "");
-  // systemd repeats its warnings each time it reads the unit.
-  return lines.filter((line, index) => lines.lastIndexOf(line) === index);
+  return text.split("\n").filter((line) => line.trim() !== "");
 }
 
 async function linesOfLastFailure(
@@ -56,10 +60,9 @@ async function linesOfLastFailure(
   unit: string,
   machine: string,
 ): Promise<readonly string[]> {
-  const lines = await journalTailOf(session, unit, machine, LINES_AFTER_ROLLBACK);
-  return lines
-    .slice(0, lines.findLastIndex((line) => line.includes(": Failed with result ")) + 1)
-    .slice(-LINES);
+  const lines = await lastLinesOf(session, unit, machine);
+  const end = lines.findLastIndex((line) => line.includes(": Failed with result ")) + 1;
+  return excerptOf(lines.slice(0, end), unit);
 }
 
 /** The machine where a unit has failed, or takes too long. */
