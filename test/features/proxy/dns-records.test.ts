@@ -3,7 +3,7 @@ import "../../features.ts";
 import { execFile } from "node:child_process";
 import { randomInt } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, utimesSync, writeFileSync } from "node:fs";
 import { createServer } from "node:tls";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -88,6 +88,17 @@ test("public addresses of both families replace those of the cluster", async () 
   assert.equal(await reload(b, c), ["192.0.2.2"]);
   assert.match(await reload(c), "add its machine to the parameter addresses");
   assert.equal(await dns.addressesOf(www), ["192.0.2.2"]);
+});
+
+test("an overwritten record is corrected after ten minutes", async () => {
+  const { reload, dns, files, watch } = await openUpdater();
+  await reload(a);
+  dns.publish([www], [b]);
+  assert.equal(await reload(a), [b]);
+  const published = new Date(Date.now() - 601_000);
+  utimesSync(`${files}/../published/${www}`, published, published);
+  watch();
+  await waitUntil(30_000, "the record is corrected", async () => (await dns.addressesOf(www)).join() === a);
 });
 
 test("an alias is reported, and does not hold back the other hosts", async () => {
