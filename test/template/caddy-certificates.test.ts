@@ -1,11 +1,14 @@
 // Several proxies, a CA and a name server, each on its own loopback address.
+import { execFileSync } from "node:child_process";
 import { randomInt } from "node:crypto";
 import { appendFileSync, readdirSync, truncateSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { readRelease } from "../../src/compat/released-templates.ts";
+import { issuanceError } from "../../src/features/proxy/decisions/sites.ts";
 import { parseTemplate } from "../../src/template/template.ts";
+import { shellScript } from "../../src/util/shell-script.ts";
 import { missing, skipFileIf } from "../needs.ts";
 import { startAcmeServer } from "../tools/rig/acme-server.ts";
 import { startNameServer, ZONE } from "../tools/rig/name-server.ts";
@@ -68,6 +71,19 @@ test("three proxies obtain six certificates each, although one starts late and a
   );
   await untilIssued();
   assert.equal(ca.counts(), { accounts: 3, certificates: 18, failedValidations: 0 });
+});
+
+test("a missing or wrong DNS record is reported with the CA's reason", async () => {
+  const { hosts, dns, start } = await openSite(0);
+  const names = [`missing.${ZONE}`, `wrong.${ZONE}`];
+  dns.publish([names[1]], [`${hosts[0]}0`]);
+  const [proxy] = await Promise.all(hosts.map((host) => start(host)));
+  await proxy.reload({}, routesOf(names));
+  await waitUntil(100_000, "both orders fail", () => proxy.log().split('"will retry"').length > 2);
+  const script = `journalctl() { cat; }\n${shellScript("features/proxy/scripts/issuance-log.sh")}`;
+  const log = execFileSync("sh", ["-c", script, "sh", "ingress"], { input: proxy.log(), encoding: "utf8" });
+  assert.match(issuanceError(log, names[0]), "could not resolve");
+  assert.match(issuanceError(log, names[1]), /dial tcp .*refused/);
 });
 
 test("they renew their certificates", async () => {

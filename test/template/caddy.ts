@@ -122,6 +122,8 @@ export async function startProxy(
     return Promise.allSettled([server]);
   };
   cleanups.push(kill);
+  const output = [];
+  server.child.stderr.on("data", (chunk) => output.push(chunk));
   const hasStarted = new Promise((resolve) =>
     server.child.stderr.on("data", (log) => log.includes("serving initial configuration") && resolve(true)),
   );
@@ -137,6 +139,7 @@ export async function startProxy(
   };
   return {
     kill,
+    log: () => output.join(""),
     reload: (changed, sites = declared) => runSteps("ExecReload", environmentOf(changed, sites)),
     /** The status, followed by the redirection or the body. */
     ask: async (url, { body = undefined, ...options } = {}) => {

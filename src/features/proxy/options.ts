@@ -18,6 +18,8 @@ declare module "../../core/unit/flotilla.ts" {
   interface FlotillaOptions {
     readonly upstreams: readonly Upstream[];
     readonly upstreamTtlMs: number | undefined;
+    /** The host names whose DNS records follow Upstream=, in lower case. */
+    readonly publishedHosts: readonly string[];
     /** The host names and paths under which the proxies serve the unit. */
     readonly routes: readonly Route[];
     readonly proxy: ProxyOptions | undefined;
@@ -182,6 +184,14 @@ export const isUpstreamOf = ({ unit }: Pick<Upstream, "unit">, name: string): bo
 export const isProxy = (unit: Unit | undefined): boolean =>
   unit !== undefined && (unit.flotilla.upstreams.length > 0 || unit.flotilla.proxy !== undefined);
 
+/** The template dns-records.service passes its hosts in a variable. */
+function readPublishedHosts(ctx: OptionContext): string[] {
+  if (listOf(ctx, "X-Flotilla", "UpstreamTTL").length === 0) return [];
+  const words = wordsOf(ctx, listOf(ctx, "Service", "Environment"), "drop");
+  const assignment = words.findLast(({ text }) => text.startsWith("HOSTS="))?.text ?? "";
+  return assignment.slice("HOSTS=".length).toLowerCase().match(/\S+/g) ?? [];
+}
+
 /** Whether a proxy reads the file with the shared CA. An option for this would be refused until all members are upgraded. */
 export const usesAuthority = ({ text }: Unit): boolean => text.includes("%t/flotilla-files/%n.authority");
 
@@ -221,7 +231,10 @@ const options: readonly FlotillaOption[] = [
     meaning:
       "Set by the template dns-records.service: how long clients may still use an address that has left the list of Upstream=. " +
       "A planned reboot waits this long after the unit has received the list without the machine.",
-    read: (ctx) => ({ upstreamTtlMs: readOption(ctx, "UpstreamTTL", upToAnHour) }),
+    read: (ctx) => ({
+      upstreamTtlMs: readOption(ctx, "UpstreamTTL", upToAnHour),
+      publishedHosts: readPublishedHosts(ctx),
+    }),
   },
   {
     name: "Route",

@@ -16,6 +16,12 @@ import { DAY_MS, pemFor } from "./pem.ts";
 const plain = "[Service]\nExecStart=/bin/app\n[X-Flotilla]\n";
 const template = await findTemplate("caddy.service");
 const proxy = { "ingress.service": renderTemplate(template, {}).text };
+const updaterTemplate = await findTemplate("dns-records.service");
+const updaterOf = (...hosts) =>
+  renderTemplate(updaterTemplate, { hosts, server: "ns.test" }).text.replace(
+    /^(Secret|HealthCheck)=.*/gm,
+    "",
+  );
 const routed = (route, port = 8000) => `${plain}Port=http:${port}\nRoute=${route}\n`;
 
 let cluster: ServedCluster;
@@ -52,6 +58,24 @@ test("a name has one warning while it lacks a proxy or a certificate, or nears e
   const nowMs = cluster.clock.wall();
   link.tryHandshake = async () => ({ validFromMs: nowMs - 80 * DAY_MS, validToMs: nowMs + 10 * DAY_MS });
   assert.match(await problemsAfter(61_000), /will soon fail for visitors: .*expires on .*; Caddy: no/);
+});
+
+test("a proxy that stays stopped is reported for the hosts whose records nothing updates", async () => {
+  await cluster.start({ ...proxy, "a.service": routed("a.test http://b.test") });
+  const problemsWhile = (state, ms) => {
+    cluster.machines.m2.become("ingress.service", state);
+    return problemsAfter(ms);
+  };
+  for (const state of ["active", "inactive", "active", "inactive"])
+    assert.is(await problemsWhile(state, 20_000), "");
+  const failure = "fails for visitors: on 192.0.2.50, ingress.service is not running";
+  assert.equal((await problemsAfter(15_000)).split("\n").sort(), [
+    `http://b.test ${failure}`,
+    `https://a.test ${failure}`,
+  ]);
+  await cluster.start({ "dns.service": updaterOf("a.test") });
+  assert.is(await problemsAfter(1_000), `http://b.test ${failure}`);
+  assert.is(await problemsWhile("active", 1_000), "");
 });
 
 test("a proxy is asked only for the names that it serves", async () => {
@@ -95,8 +119,11 @@ test("ready says what visitors get after the loss of a proxy's machine", async (
   await cluster.start(proxy);
   assert.match(await report(), /^If one of .* fails, visitors of ingress.service .* until you remove it/m);
   assert.not.match(await report(), "No service is affected");
-  await cluster.start({ "dns.service": `${plain}Upstream=PROXIES=ingress.service\nUpstreamTTL=60\n` });
-  assert.match(await report(), "until dns.service has withdrawn it");
+  await cluster.start({ "dns.service": updaterOf("A.test", "b.test"), "a.service": routed("a.test b.test") });
+  assert.match(await report(), /of ingress.service .* until dns.service has withdrawn it/);
+  await cluster.start({ "c.service": routed("c.test", 8001) });
+  assert.match(await report(), /of a.test, b.test who .* until dns.service has withdrawn it/);
+  assert.match(await report(), /of c.test who .* until you remove it/);
 });
 
 test("plain text and open ports on public addresses draw one warning each", async () => {

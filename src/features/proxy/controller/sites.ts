@@ -18,6 +18,8 @@ import {
   machinesOf,
   serves,
   sitesOf,
+  sitesServedBy,
+  updaterOf,
 } from "../decisions/sites.ts";
 import { isProxy, originOf, type Site } from "../options.ts";
 import type { SiteFault } from "../routes/contract.ts";
@@ -34,11 +36,12 @@ interface SiteChecks extends Part {
   describeVisitors(machine: string): string[];
 }
 
-/** A proxy's process, and the results of its handshakes by origin. */
+/** A proxy on one machine, and the results of its handshakes by origin. */
 interface Target {
   readonly proxy: Unit;
   readonly machine: MachineRecord;
   readonly address: string;
+  readonly isRunning: boolean;
   readonly link: MachineLink;
   readonly sites: ReadonlyMap<string, Site>;
   readonly results: Map<string, Result>;
@@ -58,7 +61,7 @@ const INTERVAL_MS = 60_000;
 /** With many names and proxies, the interval grows by this much for each handshake, which bounds the cost. */
 const PAUSE_MS = 1_500;
 const RETRIES_PER_INTERVAL = 30;
-/** A first certificate may take this long. */
+/** A first certificate or a restart may take this long. */
 const ISSUANCE_MS = 30_000;
 
 function faultIn(handshake: Handshake, proxy: Unit, wallMs: number): Fault | undefined {
@@ -81,7 +84,9 @@ async function check({ clock }: Leader, target: Target, intervalMs: number): Pro
   for (const [origin, site] of sites) {
     const last = results.get(origin);
     if (last && last.dueMs > beganMs) continue;
-    const handshake = closedPorts.get(site.port) ?? (await link.tryHandshake(address, site));
+    const handshake = target.isRunning
+      ? (closedPorts.get(site.port) ?? (await link.tryHandshake(address, site)))
+      : { error: `${proxy.name} is not running`, isConnected: false };
     if ("error" in handshake && !handshake.isConnected) closedPorts.set(site.port, handshake);
     const fault = faultIn(handshake, proxy, clock.wall());
     if (!fault) {
@@ -135,7 +140,7 @@ function summarize(origin: string, targets: readonly Target[]): Fault | undefine
   return { state: worst.state, reason: [...parts, ...(cause ? [`Caddy: ${cause}`] : [])].join("; ") };
 }
 
-/** The running proxies, by `UNIT MACHINE`. Results last as long as their process and their route. */
+/** The proxies on reachable machines, by `UNIT MACHINE`. Results last until a proxy starts or stops, or their route is removed. */
 function findTargets(
   { view, controllers }: Leader,
   units: readonly Unit[],
@@ -143,21 +148,30 @@ function findTargets(
 ): Map<string, Target> {
   const targets = new Map<string, Target>();
   for (const proxy of units.filter(({ flotilla }) => flotilla.proxy)) {
-    const served = units.flatMap((unit) =>
-      sitesOf(unit).filter((site) => site.isSecure && serves(proxy, unit, site)),
-    );
-    for (const machine of machinesOf(view, proxy)) {
+    const served = sitesServedBy(proxy, units);
+    const instances = machinesOf(view, proxy).flatMap((machine) => {
       const { link, units: observed } = controllers.get(machine.id) ?? {};
-      const { active = "" } = observed?.of(proxy.name) ?? {};
-      if (!link || !["active", "reloading"].includes(active)) continue;
+      if (!link || !observed) return [];
+      return {
+        machine,
+        link,
+        isRunning: ["active", "reloading"].includes(observed.of(proxy.name).active ?? ""),
+      };
+    });
+    // The last address stays in DNS.
+    const isWithdrawn = (host: string): boolean =>
+      instances.some(({ isRunning }) => isRunning) && updaterOf(units, proxy, host) !== undefined;
+    for (const { machine, link, isRunning } of instances) {
       const key = `${proxy.name} ${machine.id}`;
       const address = listeningAddress(proxy, machine) ?? "";
       // Caddy chooses the certificate of an IP address by the address at which it was reached.
       const testable = served.filter(({ host }) => address !== "" && (isIP(host) === 0 || host === address));
-      const sites = new Map(testable.map((site) => [originOf(site), site]));
-      const results = before.get(key)?.results ?? new Map<string, Result>();
+      const checked = testable.filter(({ host, isSecure }) => (isRunning ? isSecure : !isWithdrawn(host)));
+      const sites = new Map(checked.map((site) => [originOf(site), site]));
+      const last = before.get(key);
+      const results = last?.isRunning === isRunning ? last.results : new Map<string, Result>();
       for (const origin of results.keys()) if (!sites.has(origin)) results.delete(origin);
-      targets.set(key, { proxy, machine, address, link, sites, results });
+      targets.set(key, { proxy, machine, address, isRunning, link, sites, results });
     }
   }
   return targets;
@@ -177,12 +191,12 @@ export function createSiteChecks(leader: Leader): SiteChecks {
         state: "failing",
         reason: "no proxy serves it; docs/guides/ingress.md shows how to start one",
       };
-    const running = [...targets.values()].filter(({ proxy }) => serves(proxy, unit, site));
-    // A proxy that stays down is a problem of its own.
-    if (running.length === 0) return { state: "pending", reason: "its proxy is not running" };
+    const reachable = [...targets.values()].filter(({ proxy }) => serves(proxy, unit, site));
+    // A lost machine or an unplaced proxy is a problem of its own.
+    if (reachable.length === 0) return { state: "pending", reason: "its proxy is not running" };
     return summarize(
       originOf(site),
-      running.filter(({ sites }) => sites.has(originOf(site))),
+      reachable.filter(({ sites }) => sites.has(originOf(site))),
     );
   };
   const publish = (): void => {

@@ -26,6 +26,17 @@ export const serves = (proxy: Unit, owner: Unit, site: Site): boolean =>
     : proxy.flotilla.proxy?.isShared === true ||
       sitesOf(proxy).some(({ host, port }) => host === site.host && port === site.port);
 
+export const sitesServedBy = (proxy: Unit, units: readonly Unit[]): Site[] =>
+  units.flatMap((unit) => sitesOf(unit).filter((site) => serves(proxy, unit, site)));
+
+/** The unit that keeps a host's DNS records equal to the machines on which the proxy works. */
+export const updaterOf = (units: readonly Unit[], proxy: Unit, host: string): Unit | undefined =>
+  units.find(
+    ({ flotilla }) =>
+      flotilla.publishedHosts.includes(host) &&
+      flotilla.upstreams.some((one) => isUpstreamOf(one, proxy.name)),
+  );
+
 export const machinesOf = (view: View, { name, fleet }: Unit): MachineRecord[] =>
   [...view.state.machines.values()].filter((machine) =>
     fleet.isGlobal ? isGlobalLoadedOn(view, name, machine) : view.homeOf(name) === machine.id,
@@ -45,10 +56,12 @@ export function issuanceError(log: string, host: string): string | undefined {
   const lines = log
     .split("\n")
     .filter((line) => line.includes(`"identifier":"${host}"`) || line.includes(`[${host}]`));
-  const line = lines.findLast((one) => !one.includes("zerossl")) ?? lines.at(-1);
-  return /"error":"((?:[^"\\]|\\.)*)"/
+  // "No solvers" only says that a challenge has failed before.
+  const line = lines.findLast((one) => !/zerossl|no solvers available/.test(one)) ?? lines.at(-1);
+  return /"(?:error|detail)":"((?:[^"\\]|\\.)*)"/
     .exec(line ?? "")?.[1]
     ?.replace(/^(\[\S+\] |Obtain: |Renew: )+|\\(?=")|\p{Cc}/gu, "")
+    .replace(/(?<=acme-challenge\/)[\w-]+/g, "...")
     .slice(0, REASON_LENGTH_MAX);
 }
 
@@ -61,14 +74,15 @@ export function describeVisitors(view: View, units: readonly Unit[], machine: st
     if (flotilla.addresses.length > 0) return `visitors wait until ${name} has failed over with its address`;
     if (fleet.isGlobal && machines.every(({ id, status }) => id === machine || status !== "up"))
       return `visitors reach no site, because ${name} runs on no other machine`;
-    const updater = units.find(
-      (unit) =>
-        unit.flotilla.upstreamTtlMs !== undefined &&
-        unit.flotilla.upstreams.some((one) => isUpstreamOf(one, name)),
-    );
-    const end = updater
-      ? `${updater.name} has withdrawn it and its TTL has passed`
-      : "you remove it; see docs/guides/ingress.md";
-    return `visitors of ${name} who get this address from DNS hang until ${end}`;
+    const hosts = [...new Set(sitesServedBy(proxy, units).map(({ host }) => host))].sort();
+    const updaters = hosts.map((host) => updaterOf(units, proxy, host));
+    return [...new Set(hosts.length > 0 ? updaters : [undefined])].map((updater) => {
+      const affected = hosts.filter((_, index) => updaters[index] === updater);
+      const subject = affected.length === hosts.length ? name : affected.join(", ");
+      const end = updater
+        ? `${updater.name} has withdrawn it and its TTL has passed`
+        : "you remove it; see docs/guides/ingress.md";
+      return `visitors of ${subject} who get this address from DNS hang until ${end}`;
+    });
   });
 }
