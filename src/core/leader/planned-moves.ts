@@ -214,6 +214,7 @@ async function verifyMove(context: Leader, prepared: Prepared, waiting: Waiting)
   const { to, units } = move;
   const statusOf = (unit: string) =>
     statusOn(context.situation(), unit, to, unhealthy.includes(unit) ? undefined : context);
+  const codeOf = (unit: string): string | undefined => context.controllers.get(to)?.unitProblemCode(unit);
   const awaited = (unit: string): string[] => [...view.catalog.requirements(unit), ...awaitedBy(view, unit)];
   const sound = prepared.running.filter(
     (unit) => !failing.some((other) => closureOf(unit, awaited).includes(other)),
@@ -223,7 +224,7 @@ async function verifyMove(context: Leader, prepared: Prepared, waiting: Waiting)
   const progress = (): MoveProgress => {
     const running = verified();
     const found = progressOf(view, statusOf, { to, units, running });
-    const failure = found === "failed" ? failureIn(statusOf, running) : undefined;
+    const failure = found === "failed" ? failureIn(statusOf, codeOf, running) : undefined;
     if (found === "elsewhere" || (failure && !startingPeer(context.situation(), context, failure.unit, to)))
       return found;
     const isSlow = (unit: string): boolean =>
@@ -239,7 +240,7 @@ async function verifyMove(context: Leader, prepared: Prepared, waiting: Waiting)
     next = await awaitChange(waiting, units, holdMs, () => (progress() === now ? undefined : progress()));
   }
   if (now === "failed" && !waiting.signal.aborted)
-    await revertMove(context, prepared, failureIn(statusOf, verified()));
+    await revertMove(context, prepared, failureIn(statusOf, codeOf, verified()));
   for (const unit of units) view.arriving.delete(unit);
   watchers.touch(units);
 }
@@ -346,13 +347,16 @@ type MoveProgress = Exclude<StatusState, "unknown"> | "elsewhere" | "slow";
 /** The unit that keeps a group from running there, and its problem. Units that only waited for another one come last. */
 function failureIn(
   statusOf: (unit: string) => UnitStatus,
+  codeOf: (unit: string) => string | undefined,
   units: readonly string[],
 ): MoveFailure | undefined {
   const failures = units.flatMap((unit) => {
     const status = statusOf(unit);
     return isFailure(status) ? [{ unit, why: describeFailure(status) }] : [];
   });
-  return failures.find(({ why }) => !why.includes('"dependency"')) ?? failures[0];
+  const isCause = ({ unit }: MoveFailure): boolean =>
+    statusOf(unit).code !== "step-failed" || codeOf(unit) !== "job-dependency";
+  return failures.find(isCause) ?? failures[0];
 }
 
 const describeFailure = (status: UnitStatus): string =>

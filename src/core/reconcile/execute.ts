@@ -1,7 +1,7 @@
 // Executes the steps of a plan (see plan.ts) on one machine.
 
 import { type Clock, sleep } from "../../util/clock.ts";
-import { describeError, FlotillaError, hasCode } from "../../util/error.ts";
+import { FlotillaError, hasCode } from "../../util/error.ts";
 import { hooksOf } from "../feature.ts";
 import { dropInPath, notesSetup, pathsIn, whileWriting } from "../lease/drop-in.ts";
 import { checkLoadedUnit } from "../lease/loaded-unit.ts";
@@ -20,7 +20,7 @@ interface StepCallbacks {
    * A requested start did not happen. This is not called for a unit that started and then failed. `previous` is the
    * generation that may still run.
    */
-  startFailed(unit: string, generation: number, problem: string, previous?: number): void;
+  startFailed(unit: string, generation: number, error: unknown, previous?: number): void;
   startSucceeded(unit: string, generation: number): Promise<void>;
   /** systemd has finished the start that it was asked for, with any result. */
   startEnded(unit: string): void;
@@ -68,7 +68,7 @@ export function createExecutor(
       return result;
     });
     follow(unit, step.generation, job)
-      .catch((error) => callbacks.startFailed(unit, step.generation, describeError(error), previous))
+      .catch((error) => callbacks.startFailed(unit, step.generation, error, previous))
       .finally(() => endStart(observed, callbacks, unit, step.generation));
   };
   /** The start is recorded on the machine last, so that a start that is lost with a connection is repeated. */

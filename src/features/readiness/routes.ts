@@ -344,12 +344,16 @@ const failures: readonly ProblemKind[] = [
 function failingGroups(leading: Leading, problems: readonly Problem[]): ReadyAnswer["failing"] {
   const { state, catalog } = leading.leader.view;
   const byGroup = new Map<readonly string[], ReadyAnswer["failing"][number]>();
+  const explained = new Set<readonly string[]>();
   for (const { kind, unit = "", machine, detail } of problems) {
     if (!failures.includes(kind) || !machine || state.units.get(unit)?.desired !== "launched") continue;
     const group = catalog.group(unit);
-    // A unit that failed only because of its dependency explains the least.
-    if (byGroup.get(group)?.problem.includes('"dependency"') === false) continue;
+    if (explained.has(group)) continue;
     const rest = state.rests.get(unit);
+    const code = leading.leader.controllers.get(machine.id)?.unitProblemCode(unit);
+    const hasOwnReason = rest?.kind === "given-up" || kind === "unit-unhealthy" || kind === "unit-restarting";
+    // A unit that failed only because of its dependency explains the least.
+    if (hasOwnReason || code !== "job-dependency") explained.add(group);
     const reason = rest?.kind === "given-up" ? rest.reason : detail;
     byGroup.set(group, {
       units: group.filter((one) => state.placements.has(one) || catalog.globals.has(one)),

@@ -1,3 +1,4 @@
+import { describeError } from "../../../src/util/error.ts";
 import "../../member-features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -17,7 +18,7 @@ async function executor(unit: string) {
     renewGeneration: async () => {},
     startSucceeded: async () => {},
     startEnded: () => {},
-    startFailed: (name, _generation, problem) => failures.push(`${name}: ${problem}`),
+    startFailed: (name, _generation, error) => failures.push(`${name}: ${describeError(error)}`),
   });
   sight.note(unit, { text: "t", dropIn: "d" });
   const run = async (step: Parameters<typeof execute>[1]) => {

@@ -44,7 +44,7 @@ export interface ObservedMachine {
   readonly units: ObservedUnits | undefined;
   /** Why the last step for a unit failed there; undefined: it did not. */
   unitProblem(unit: string): string | undefined;
-  /** The code of that problem's cause, such as `data-elsewhere`, if a required unit has reported one. */
+  /** The code of a failed start: the cause that a required unit reported (`data-elsewhere`), or else its own (`job-dependency`). */
   unitProblemCode(unit: string): string | undefined;
 }
 

@@ -321,7 +321,7 @@ export async function setUpMachine(
     link,
     observedUnits,
     tries: {
-      fail: (unit, problem, prepare) => control?.queue.fail(unit, problem, prepare),
+      fail: (unit, problem, prepare, code) => control?.queue.fail(unit, problem, prepare, code),
       explain: (unit, problem, why, code) => {
         control?.queue.explain(unit, problem, why, code);
         context.observed([unit]);

@@ -14,10 +14,10 @@ export interface UnitQueue {
   settle(unit: string): void;
   /** Why the last try for a unit failed; undefined: it did not. */
   problem(unit: string): string | undefined;
-  /** The code that `explain` has given for that problem. */
+  /** The code that `explain` has given for that problem, or else the one from `fail`. */
   problemCode(unit: string): string | undefined;
   /** Counts as a failed try; `prepare` is called before the next one. */
-  fail(unit: string, problem: string, prepare: () => void): void;
+  fail(unit: string, problem: string, prepare: () => void, code?: string): void;
   /** Adds the cause of a problem. Users see the cause for as long as attempts end with the same problem. */
   explain(unit: string, problem: string, why: string, code: string | undefined): void;
   /** Makes the next try now, as a first one, because the reason for the failure is gone. */
@@ -46,7 +46,7 @@ export function createUnitQueue(
   generationOf: (unit: string) => number | undefined,
 ): UnitQueue {
   const running = new Map<string, { again: boolean }>();
-  const problems = new Map<string, string>();
+  const problems = new Map<string, { message: string; readonly code: string | undefined }>();
   const reasons = new Map<
     string,
     { readonly problem: string; readonly why: string; readonly code: string | undefined }
@@ -56,12 +56,12 @@ export function createUnitQueue(
   const waiting = new Map<string, NextTry>();
   let isOver = false;
 
-  const retryLater = (unit: string, problem: string, prepare: () => void): void => {
+  const retryLater = (unit: string, problem: string, prepare: () => void, code?: string): void => {
     const last = failures.get(unit);
     const count = last && clock.now() - last.atMs < FORGIVE_MS ? last.count + 1 : 1;
     failures.set(unit, { count, atMs: clock.now(), generation: generationOf(unit) });
     if (reasons.get(unit)?.problem !== problem) reasons.delete(unit);
-    problems.set(unit, reasons.get(unit)?.why ?? problem);
+    problems.set(unit, { message: reasons.get(unit)?.why ?? problem, code });
     const begun = waiting.get(unit);
     if (begun) return void begun.prepares.push(prepare);
     const delayMs = Math.min(RETRY_MS_FIRST * 2 ** (count - 1), RETRY_MS_MAX);
@@ -113,12 +113,14 @@ export function createUnitQueue(
   };
   return {
     settle,
-    problem: (unit) => problems.get(unit),
-    problemCode: (unit) => (problems.has(unit) ? reasons.get(unit)?.code : undefined),
+    problem: (unit) => problems.get(unit)?.message,
+    problemCode: (unit) =>
+      problems.has(unit) ? (reasons.get(unit)?.code ?? problems.get(unit)?.code) : undefined,
     fail: retryLater,
     explain: (unit, problem, why, code) => {
       reasons.set(unit, { problem, why, code });
-      if (problems.has(unit)) problems.set(unit, why);
+      const current = problems.get(unit);
+      if (current) current.message = why;
     },
     hurry,
     succeed,

@@ -186,11 +186,11 @@ function createSteps(options: UnitWorkOptions) {
       await recordCompletion(context, unit, held(unit, generation));
     },
     startEnded: (unit) => context.observed([unit]),
-    startFailed: (unit, generation, problem, previous) => {
+    startFailed: (unit, generation, error, previous) => {
       const wanted = wantedOn(view, machineId, unit);
       // The failure of a superseded start says nothing about the start that follows it.
       if (wanted.kind === "launched" && wanted.generation !== generation) resetStartLimits(unit, options);
-      else tryLater(unit, problem, options, previous);
+      else tryLater(unit, error, options, previous);
     },
   });
   return { decide, renewGeneration, execute };
@@ -225,15 +225,17 @@ function predecessorOf(
   return isEnd ? order.stopsAfter(unit, machine) : undefined;
 }
 
-function tryLater(unit: string, problem: string, options: UnitWorkOptions, previous?: number): void {
+function tryLater(unit: string, error: unknown, options: UnitWorkOptions, previous?: number): void {
   const { observedUnits, tries } = options;
   const { started } = observedUnits.of(unit);
+  const problem = describeError(error);
   // Until the next try the unit counts as started. Otherwise each signal of the failure would lead to a new try at once.
-  tries.fail(unit, problem, () => {
+  const prepare = (): void => {
     if (observedUnits.of(unit).started === started)
       observedUnits.note(unit, { started: previous, asked: undefined });
     resetStartLimits(unit, options);
-  });
+  };
+  tries.fail(unit, problem, prepare, error instanceof FlotillaError ? error.code : undefined);
   void rereadState(unit, options);
   void explainStart(options, unit).then((cause) =>
     tries.explain(

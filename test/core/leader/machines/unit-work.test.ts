@@ -69,6 +69,7 @@ test("a start that succeeds ends the problem of those before, however far off th
   await cluster.pass(5000); // Tried again after 0.5, 1 and 2 s; the next time is 4 s later.
   const problem = () => cluster.leader.controllers.get("m1")?.unitProblem("late.service");
   assert.match(problem() ?? "", '"dependency"');
+  assert.is(cluster.leader.controllers.get("m1")?.unitProblemCode("late.service"), "job-dependency");
 
   machine.results.clear();
   await cluster.requests.desire(["late.service"], "launched", "again");
