@@ -166,7 +166,7 @@ async function prepare(unit: Rendering, options: RenderOptions): Promise<Renderi
     text = withEarlierHashes(text, await unit.earlier());
   const ofUnit = parseUnit(name, text)
     // Plain systemd does act on [Install].
-    .warnings.filter(({ message }) => !/^(Alias|Also|DefaultInstance|WantedBy|RequiredBy)=/.test(message))
+    .warnings.filter(({ code }) => code !== "install-ignored")
     .map(({ at, message }) => `${at.replace(`${name}:`, "line ")}: ${message}`);
   const ofDestination = isStandalone ? standaloneWarnings({ name, text }, shipped) : [];
   return { ...unit, text, warnings: [...unit.warnings, ...ofUnit, ...ofDestination] };

@@ -9,6 +9,8 @@ import { type Backslash, parseBoolean, splitWords } from "./values.ts";
 export interface Warning {
   readonly at: string;
   readonly message: string;
+  /** `install-ignored`: the cluster does not act on this line of [Install]. */
+  readonly code?: "install-ignored";
 }
 
 /** A unit file while it is being parsed under its name. `warnings` grows. */
@@ -44,9 +46,14 @@ export function placeOf(ctx: ParseContext, line: number): string {
 }
 
 export function warn(ctx: ParseContext, line: number, message: string): void {
+  const assignment = ctx.file.lines.get(line);
   // In a template, a value with instance specifiers can only be judged for the instances.
-  if (ctx.name.isTemplate && /%[iInNfjJ]/.test(ctx.file.lines.get(line)?.value ?? "")) return;
-  ctx.warnings.push({ at: placeOf(ctx, line), message: maskUrlCredentials(message) });
+  if (ctx.name.isTemplate && /%[iInNfjJ]/.test(assignment?.value ?? "")) return;
+  ctx.warnings.push({
+    at: placeOf(ctx, line),
+    message: maskUrlCredentials(message),
+    ...(assignment?.section === "Install" && { code: "install-ignored" }),
+  });
 }
 
 /** The assignments of a list option that count: an empty one resets all before it. */

@@ -9,6 +9,7 @@ test("[Install] has no effect; what somebody might count on is said", () => {
   assert.equal(warnings, [
     {
       at: "x.service:5",
+      code: "install-ignored",
       message:
         "Alias=web.service has no effect, since units are never enabled: the cluster identifies a unit only by its file name",
     },
