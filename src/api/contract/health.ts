@@ -251,7 +251,7 @@ const MIB = 2 ** 20;
 const DISK_FULL_BYTES = 32 * MIB;
 const DISK_LOW_BYTES = 256 * MIB;
 const DISK_LOW_FRACTION = 0.05;
-/** An election takes several syncs in a row. At 400 ms each, it outlasts the default lease. */
+/** An election takes several syncs in a row. At 400 ms each, it outlasts the short lease. */
 const SYNC_SLOW_MS = 250;
 
 /** A member cannot tell whether the others have failed, or only its connections to them. */
