@@ -1,11 +1,9 @@
 import { formatLease } from "../../../src/bootstrap/init/lease.ts";
-import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { bootstrapCluster, type Cluster } from "../rig/cluster.ts";
+import { waitUntil } from "../rig/process.ts";
 import type { Rig } from "../rig/rig.ts";
 
 const WAIT_MS_MAX = 120_000;
-/** Most questions cost a member a TLS handshake, which slows down what the story waits for. */
-const PAUSE_MS_MAX = 1_000;
 /** flotillactl's exit status without a majority, after it has asked for six seconds. */
 const NO_LEADER = 5;
 
@@ -39,17 +37,11 @@ export async function show(cluster: Cluster, directory: string, ...args: string[
   return stdout;
 }
 
-export async function until(
+export const until = (
   what: string,
   isSo: () => boolean | Promise<boolean>,
   limitMs = WAIT_MS_MAX,
-): Promise<void> {
-  const limitAt = systemClock.now() + limitMs;
-  for (let pauseMs = 100; !(await isSo()); pauseMs = Math.min(pauseMs * 1.2, PAUSE_MS_MAX)) {
-    if (systemClock.now() > limitAt) throw new Error(`gave up waiting until ${what}`);
-    await sleep(systemClock, pauseMs);
-  }
-}
+): Promise<void> => waitUntil(limitMs, `waiting until ${what}`, isSo);
 
 /**
  * The figure of an outage, beside its aim. How long it was is no matter of right and wrong: the host may be busy with something

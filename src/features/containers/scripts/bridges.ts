@@ -8,6 +8,7 @@ import type { View } from "../../../core/schedule/view.ts";
 import { wholeText } from "../../../core/unit/attachment.ts";
 import { parseWithDropIns } from "../../../core/unit/file.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
+import { familyOf } from "../../../util/networks.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import { type AddedSteps, dropInOf } from "./added-steps.ts";
 
@@ -21,8 +22,6 @@ const WATCHER = "flotilla-bridges.service";
 /** The text of a file on a machine, without the subnets that the machine itself has appended. */
 export const withoutSubnets = (path: string, text: string): string =>
   path.endsWith(`/${DROP_IN}`) ? text.replace(/^IPAddressAllow=.*\n/gm, "") : text;
-
-const familyOf = (address: string) => (isIPv6(address) ? "ipv6" : "ipv4");
 
 /** The networks of a service's IPAddressAllow=. Symbolic names other than `any` cover neither a machine nor a bridge. */
 function allowedBy({ name, text, files = [] }: Pick<UnitRecord, "name" | "text" | "files">): BlockList {

@@ -1,7 +1,7 @@
 // Compose containers of earlier generations lack lines that the conversion writes today. They get them on the machines, because a
 // new definition would restart them.
 
-import { START_LINE, startWordsOf } from "../decisions/start-line.ts";
+import { parseVolumeWord, START_LINE, startWordsOf } from "../decisions/start-line.ts";
 import { dataDirectoryOf, recordedGeneration } from "../options/compose.ts";
 
 const RUNTIME = "%t/flotilla-compose/";
@@ -44,10 +44,8 @@ function withKernelSupport(text: string): string {
 
 /** Lets Podman label a mount of Flotilla's own files for containers. Labeling a path of the user could lock other services out. */
 function withLabel(word: string, previous: string | undefined): string {
-  const [, quote, flag = "", source = "", target, list] =
-    /^("?)(--volume=)?([^:]+):([^:]+?)(?::([\w,]+))?\1$/.exec(word) ?? [];
-  const options = list?.split(",") ?? [];
+  const { source = "", options = [], end } = parseVolumeWord(word, previous) ?? {};
   const isOwn = source.startsWith(RUNTIME) || source.startsWith(dataDirectoryOf(""));
-  if (!isOwn || (!flag && previous !== "-v") || options.includes("z") || options.includes("Z")) return word;
-  return `${quote}${flag}${source}:${target}:${[...options, "z"].join(",")}${quote}`;
+  if (!isOwn || end === undefined || options.includes("z") || options.includes("Z")) return word;
+  return `${word.slice(0, end)}${options.length > 0 ? "," : ":"}z${word.slice(end)}`;
 }

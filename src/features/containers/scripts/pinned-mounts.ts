@@ -2,7 +2,7 @@ import type { UnitRecord } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { splitWords } from "../../../core/unit/values.ts";
-import { START_LINE, startWordsOf } from "../decisions/start-line.ts";
+import { parseVolumeWord, START_LINE, startWordsOf } from "../decisions/start-line.ts";
 import { dataDirectoryOf } from "../options/compose.ts";
 import { composeScript, isShippedScript } from "./compose.ts";
 
@@ -21,10 +21,10 @@ interface Bind {
 
 function bindsIn(words: readonly string[]): Bind[] {
   return words.flatMap((word, index) => {
-    const [, flag, source = "", options = ""] = /^"?(--volume=)?([^:]+):[^:]+(?::([\w,]+))?/.exec(word) ?? [];
-    if (!source.startsWith("/") || (!flag && words[index - 1] !== "-v")) return [];
+    const { source = "", options = [] } = parseVolumeWord(word, words[index - 1]) ?? {};
+    if (!source.startsWith("/")) return [];
     // Only some versions of Quadlet escape spaces.
-    return { index, source: source.replaceAll("\\x20", " "), isWritable: !options.split(",").includes("ro") };
+    return { index, source: source.replaceAll("\\x20", " "), isWritable: !options.includes("ro") };
   });
 }
 

@@ -6,6 +6,7 @@ import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { BlockList, connect, isIP, isIPv6 } from "node:net";
 import { networkInterfaces } from "node:os";
+import { familyOf } from "../../../util/networks.ts";
 import { readSettings } from "../../../util/text-file.ts";
 import { containerBridge } from "../../containers/scripts/bridges.ts";
 import { rcodes } from "../decisions.ts";
@@ -27,8 +28,6 @@ export interface Surroundings {
   readonly resolvConf: string;
   readonly interfaces: ReturnType<typeof networkInterfaces>;
 }
-
-const familyOf = (address: string) => (isIPv6(address) ? "ipv6" : "ipv4");
 
 function listOf(addresses: readonly string[]): BlockList {
   const list = new BlockList();
