@@ -153,7 +153,7 @@ test("the commands work with a leader of release 0.7.0", async () => {
   cluster.routes.set("GET /v1/logs", tooOld).set("GET /v1/usage", tooOld);
   crash(cluster, db);
   assert.is((await ctl("logs -n 1 plain")).stdout, "line 0\n");
-  assert.match((await ctl("why shop")).stdout, "| line 0");
+  assert.match((await ctl("why shop")).stdout, "| line 199");
   assert.match((await ctl("ps")).stdout, /shop-db .* crashing/);
 });
 
