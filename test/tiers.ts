@@ -25,6 +25,8 @@ export const costlyFiles = inFolder(
   features/health/controller/idle-releases features/health/controller/ports features/rollouts/controller/rollouts
   features/proxy/controller features/volumes/scripts/loop-create api/server/body api/server/roles
   features/volumes/scripts/gluster template/render features/readiness/obstacles released/template-values
+  core/leader/failover/delay cli/operator-ssh features/containers/scripts/compose cli/pipe
+  features/volumes/scripts/drbd cli/failover
   compat/commands/backup-upgrade`,
 );
 
