@@ -50,7 +50,7 @@ export const configSchema = z.strictObject({
     .max(pauseMaxMs / 1000)
     .default(60)
     .describe(
-      "How long exclusive units keep running after a planned stop of the only member, in seconds; 0 means the normal lease. If a machine fails during this time, its failover is delayed accordingly.",
+      "How long exclusive units on workers keep running after a planned stop of the only member, in seconds; 0 means the normal lease. If a machine fails during this time, its failover is delayed accordingly.",
     ),
   listen: z
     .strictObject({

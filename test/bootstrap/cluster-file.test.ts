@@ -122,7 +122,7 @@ test("a lease that a script adds to a generated file overrides the generated one
     assert.match(fault(`${file}lease.ttl_ms = 1\n[lease]\n`), 'unknown key "lease"');
   }
   const wrong = `${fromInit}[lease]\nttl_ms = "x"`;
-  assert.throws(() => parseClusterFile(parseWithLease(wrong), "f", wrong), /line 13: lease.ttl_ms/);
+  assert.throws(() => parseClusterFile(parseWithLease(wrong), "f", wrong), /line 14: lease.ttl_ms/);
 });
 
 test("with every key of the example switched on it is accepted, but for the sample key", () => {

@@ -125,7 +125,8 @@ const copySettings = [
   ...setting("pool_interval", "10s"),
   "",
   "# A service with such copies therefore waits for an unreachable machine beyond its lease, about 40 s in all, also after a real failure.",
-  "# With a shorter delay, a brief network failure also loses writes. Other units have no delay, but this key sets the default for all.",
+  "# With a shorter delay, a brief network failure also loses writes. Other units have no delay, but this key sets the default for all",
+  '# except running services with copies. "infinity" covers these too, and leaves every failover to you.',
   '# lease.failover_delay = "22s"',
 ];
 

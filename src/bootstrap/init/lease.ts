@@ -15,6 +15,7 @@ export const formatLease = ({ ttlMs, graceMs }: LeaseParameters = standardLease)
 export const leaseSettings = (lease: LeaseParameters): string[] => [
   "",
   "# A machine that is cut off keeps its stateful services for ttl_ms, and then has grace_ms to stop them. A failover waits for both.",
+  "# With one or two members, their machines keep them for any time.",
   `# These values ride out a network failure of ${TOLERATED_BLACKOUT_MS / 1000} s. On a quiet LAN, ${defaultLease.ttlMs} and ${defaultLease.graceMs} shorten that wait by about ${addedWaitS(lease)} s.`,
   "# The price: a failure of little more than a second then stops services, and can reboot a busy machine.",
   formatLease(lease).trimEnd(),

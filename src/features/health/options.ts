@@ -163,7 +163,7 @@ const checkOptions: readonly FlotillaOption[] = [
       "The grace period after a start, during which failed checks are ignored until the first check " +
       "succeeds. After a leader change, the period begins when the new leader first observes the unit. " +
       "Default: 10s, or 30s while a release or a planned move is verified. Without this option, a service with data " +
-      "is not restarted, moved or rolled back before its first successful check.",
+      "is not restarted, moved or rolled back before its first successful check, unless a release stays idle for two minutes.",
   },
   {
     name: "OnUnhealthy",
