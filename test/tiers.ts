@@ -27,6 +27,10 @@ export const costlyFiles = inFolder(
   features/volumes/scripts/gluster template/render features/readiness/obstacles released/template-values
   core/leader/failover/delay cli/operator-ssh features/containers/scripts/compose cli/pipe
   features/volumes/scripts/drbd cli/failover
+  features/proxy/sites features/datasets/decisions/rules features/datasets/controller/lost-writes
+  features/datasets/controller/return-wait features/datasets/controller/pools features/datasets/controller/standbys
+  features/maintenance/controller/reboots features/datasets/controller/replica-checks
+  features/health/controller/slow-starts features/datasets/controller/verifications
   compat/commands/backup-upgrade`,
 );
 
