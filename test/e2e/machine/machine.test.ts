@@ -15,6 +15,7 @@ import { doBackup } from "../../../src/features/datasets/scripts/backup.ts";
 import { systemClock } from "../../../src/util/clock.ts";
 import { silentLog } from "../../../src/util/log.ts";
 import { command } from "../../tools/rig/command.ts";
+import { pinNeighbor } from "../../tools/rig/internet.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";
@@ -388,6 +389,7 @@ test("a shutdown waits until it is allowed", () =>
   }));
 
 test("silence is noticed, and connecting into it can be given up or times out", async () => {
+  await pinNeighbor(machine);
   const link = await connect({ patienceMs: 5_000 });
   machine.partition();
   try {
@@ -396,7 +398,7 @@ test("silence is noticed, and connecting into it can be given up or times out", 
     assert.is((await renewal).code, "machine-silent");
     assert.is((await errorOf(connect({ signal: AbortSignal.timeout(200) }))).code, "aborted");
     const late = { target: target(), identity, clock: systemClock, limitMs: 300 };
-    assert.match((await errorOf(probeMachine(late))).code, /^machine-(silent|unreachable)$/);
+    assert.is((await errorOf(probeMachine(late))).code, "machine-silent");
   } finally {
     machine.heal();
   }

@@ -50,7 +50,7 @@ export async function openInternet(rig: Rig) {
 export type Internet = Awaited<ReturnType<typeof openInternet>>;
 
 /** An unanswered ARP request would tell the host within 3 s that a machine is dead. A remote visitor gets no such error. */
-async function pinNeighbor(machine: Machine): Promise<void> {
+export async function pinNeighbor(machine: Machine): Promise<void> {
   const [{ address: mac }] = JSON.parse(await machine.exec("ip", "-json", "link", "show", "host0"));
   const [{ dev }] = JSON.parse(command("ip", "-json", "route", "get", machine.address));
   command("ip", "neighbor", "replace", machine.address, "lladdr", mac, "nud", "permanent", "dev", dev);
