@@ -117,14 +117,12 @@ test("a member logs a loss of quorum and its end, but no election", () => {
   let [nowMs, leader] = [0, undefined];
   const lines = [];
   const status = () => ({ leader, voters: ["a.1", "b.2", "c.3"] });
-  const check = createQuorumLog(
-    { id: "a.1", status, currentAtMs: () => 0 },
-    { now: () => nowMs, wall: () => nowMs },
-    (_, message) => lines.push(message),
+  const check = createQuorumLog({ id: "a.1", status }, { now: () => nowMs }, (_, message) =>
+    lines.push(message),
   );
   for (leader of ["b.2", undefined, "c.3", ...new Array(10), "b.2", "b.2"]) {
     nowMs += 2_000;
-    check(9_000);
+    check();
   }
   assert.match(
     lines.join("\n"),

@@ -86,7 +86,7 @@ export function createMonitor(
       void repeat(REPORT_MS, measure);
       void repeat(REPORT_MS, () => Promise.all(consensus.members().map(({ id }) => poll(id))));
       const logQuorum = createQuorumLog(consensus, clock, log);
-      void repeat(NOTIFY_MS, async () => logQuorum(options.replica.state.lease.ttlMs));
+      void repeat(NOTIFY_MS, async () => logQuorum());
       // A webhook that is configured again later must not receive the events from the time between.
       if (!config.webhook) return rm(join(config.data_dir, progressFile), { force: true });
       notifier = await openNotifier(config.webhook, openDisk(config.data_dir), options);

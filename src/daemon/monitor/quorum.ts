@@ -15,19 +15,28 @@ const WARN_AFTER_MS = 3_000;
 /** Keeps the warning among the last lines of the journal. */
 const WARN_EVERY_MS = 60_000;
 
-export function createQuorumObserver(consensus: Consensus, clock: Clock): (ttlMs: number) => Observation {
+/** Returns a function that tells whether quorum is lost. */
+function watchQuorum(consensus: Consensus, clock: Clock): () => boolean {
   const startedMs = clock.now();
   let hasSeenLeader = false;
-  return (ttlMs) => {
+  return () => {
     const { leader, voters } = consensus.status();
-    const [nowMs, wallMs] = [clock.now(), clock.wall()];
     hasSeenLeader ||= leader !== undefined;
     // A new member has no leader until it has been added to the cluster.
-    const isLost =
+    return (
       leader === undefined &&
       voters.includes(consensus.id) &&
-      (hasSeenLeader || nowMs - startedMs >= STARTUP_MS);
-    const problems = isLost
+      (hasSeenLeader || clock.now() - startedMs >= STARTUP_MS)
+    );
+  };
+}
+
+export function createQuorumObserver(consensus: Consensus, clock: Clock): (ttlMs: number) => Observation {
+  const isLost = watchQuorum(consensus, clock);
+  return (ttlMs) => {
+    const { leader } = consensus.status();
+    const [nowMs, wallMs] = [clock.now(), clock.wall()];
+    const problems = isLost()
       ? [{ ...noQuorum, summary: `member ${consensus.id} is cut off, and reaches no leader` }]
       : [];
     const heardMs = consensus.currentAtMs();
@@ -37,14 +46,14 @@ export function createQuorumObserver(consensus: Consensus, clock: Clock): (ttlMs
 }
 
 /** Returns a function that logs the loss and the return of quorum. Call it every few seconds. */
-export function createQuorumLog(consensus: Consensus, clock: Clock, log: Log): (ttlMs: number) => void {
-  const observe = createQuorumObserver(consensus, clock);
+export function createQuorumLog(consensus: Consensus, clock: Clock, log: Log): () => void {
+  const isLost = watchQuorum(consensus, clock);
   let dueMs: number | undefined;
   let hasWarned = false;
-  return (ttlMs) => {
-    const { problems, nowMs } = observe(ttlMs);
+  return () => {
+    const nowMs = clock.now();
     const { leader, voters } = consensus.status();
-    if (problems.length === 0) {
+    if (!isLost()) {
       if (hasWarned && leader) log("notice", `quorum is restored: the leader is ${nameOf(leader)}`);
       dueMs = undefined;
       hasWarned = false;
