@@ -104,13 +104,6 @@ interface HoldTerms {
   readonly termMs: number;
 }
 
-/** The longest lease that may be in force on a machine, unless it has a hold. */
-export const longestTermMs = ({
-  leaseInForce,
-  granted,
-}: Pick<MachineRecord, "leaseInForce" | "granted">): number =>
-  Math.max(leaseInForce.ttlMs, granted?.termMs ?? 0);
-
 /** The delay that the guards apply to an exclusive unit, at most. An endless hold counts as an endless delay. */
 export function leaseDelayMs({ machines }: ClusterState, { machine, delayS }: Placement): number {
   if (isEndless(machines.get(machine)?.hold?.termMs)) return endlessMs;

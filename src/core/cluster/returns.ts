@@ -2,7 +2,13 @@
 
 import { supports } from "../format.ts";
 import { type ApplyContext, done } from "./command.ts";
-import type { Answer, ClusterState, MachineRecord, Placement } from "./state.ts";
+import {
+  type Answer,
+  type ClusterState,
+  longestTermMs,
+  type MachineRecord,
+  type Placement,
+} from "./state.ts";
 
 declare module "./state.ts" {
   interface MachineRecord {
@@ -44,7 +50,7 @@ export function noteClusterReturn(
 function longerGap(machine: MachineRecord, renewedUntil: number, until: number): LeaseGap | undefined {
   const { hold, granted, leaseInForce, leaseGap } = machine;
   if (hold || granted?.isForeign) return undefined;
-  const from = renewedUntil + Math.max(leaseInForce.ttlMs, granted?.termMs ?? 0) + leaseInForce.graceMs;
+  const from = renewedUntil + longestTermMs(machine) + leaseInForce.graceMs;
   const knownMs = leaseGap ? leaseGap.until - leaseGap.from : 0;
   return until - from > knownMs
     ? { from, until, defaultDelayMs: leaseInForce.failoverDelayMs ?? 0 }

@@ -282,5 +282,12 @@ export function loadState(text: string, { max }: Formats = formats): ClusterStat
   return Object.fromEntries(fields);
 }
 
+/** The longest lease that may be in force on a machine, unless it has a hold. */
+export const longestTermMs = ({
+  leaseInForce,
+  granted,
+}: Pick<MachineRecord, "leaseInForce" | "granted">): number =>
+  Math.max(leaseInForce.ttlMs, granted?.termMs ?? 0);
+
 export const isSameDefinition = (one: Definition, other: Definition): boolean =>
   one.text === other.text && JSON.stringify(one.files ?? []) === JSON.stringify(other.files ?? []);

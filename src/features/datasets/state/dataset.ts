@@ -1,8 +1,13 @@
 import { type ApplyContext, decision, done, refused, request } from "../../../core/cluster/command.ts";
-import { leaseDelayMs, longestTermMs } from "../../../core/cluster/leases.ts";
+import { leaseDelayMs } from "../../../core/cluster/leases.ts";
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import { fencedAt } from "../../../core/cluster/returns.ts";
-import type { Answer, ClusterState, Placement } from "../../../core/cluster/state.ts";
+import {
+  type Answer,
+  type ClusterState,
+  longestTermMs,
+  type Placement,
+} from "../../../core/cluster/state.ts";
 import { hooksOf } from "../../../core/feature.ts";
 import { supports } from "../../../core/format.ts";
 import type { Proof } from "../../../core/lease/proof.ts";

@@ -3,7 +3,7 @@
 // Nothing can prove that its copy is complete. When a disk fails, DRBD goes on acknowledging writes from the other disk, and the
 // failed one cannot record that. The leader records it soon afterwards, which limits what the copy can lack.
 
-import { longestTermMs } from "../../../core/cluster/leases.ts";
+import { longestTermMs } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import { isEndless } from "../../../core/lease/bound.ts";
 import { failoverDelayMs } from "../../../core/schedule/exclusive.ts";
