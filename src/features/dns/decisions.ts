@@ -9,7 +9,7 @@ import type { ClusterState, MachineRecord } from "../../core/cluster/state.ts";
 import { servingStatusOn } from "../../core/leader/decisions/status.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { defaultLease } from "../../core/lease/bound.ts";
-import { unmatchedMetadata } from "../../core/schedule/constraint.ts";
+import { admits } from "../../core/schedule/constraint.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { parseUnit, type Unit } from "../../core/unit/unit.ts";
 import type { NamedPort } from "../../core/unit/values.ts";
@@ -305,8 +305,8 @@ function lastKnownMachines(state: ClusterState, { name, fleet }: Unit): MachineR
   if (!isMeantToServe(state, name) || (placement?.exclusive && !isNeverFenced(state, name))) return [];
   // Only the leader resolves conflicts.
   const isEverywhere = fleet.isGlobal && fleet.conflicts.length === 0;
-  const isHost = ({ id, metadata }: MachineRecord): boolean =>
-    isEverywhere ? unmatchedMetadata(fleet.metadata, metadata) === undefined : id === placement?.machine;
+  const isHost = (machine: MachineRecord): boolean =>
+    isEverywhere ? admits(machine, fleet) : machine.id === placement?.machine;
   const hosts = [...state.machines.values()].filter(isHost);
   return fleet.isGlobal || name.includes("@") ? hosts.filter(isObeying) : hosts;
 }

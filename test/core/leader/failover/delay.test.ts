@@ -173,6 +173,8 @@ test("without quorum, stateless services and machines keep their last addresses"
   assert.is(count("kept"), 1);
   replica.state.machines.set("m2", { ...replica.state.machines.get("m2")!, status: "lost" });
   assert.is(count("proxy"), 1);
+  replica.state.machines.set("m2", { ...replica.state.machines.get("m2")!, status: "up", isWitness: true });
+  assert.is(count("proxy"), 1, "a witness runs no global unit");
 });
 
 test("the writes of the lease and the delay count as lost, up to the proof", async () => {
