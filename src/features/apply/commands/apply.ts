@@ -124,13 +124,8 @@ async function applySurvey(
     () => tellFindings(session, [...plan.prerequisites, ...plan.changes]),
   ]);
   await clearRollbacks(session, found);
-  if (found.isProject)
-    printLines(
-      await describeEndpoints(
-        session,
-        units.map(({ unit }) => unit),
-      ),
-    );
+  const applied = units.map(({ unit }) => unit);
+  if (found.isProject) printLines(await describeEndpoints(session, applied, timeoutMs));
 }
 
 /** A rollback is no longer a problem once the directory has the revision that runs. A request for the same state ends it. */

@@ -20,8 +20,12 @@ export function tellPublicPorts(units: readonly Unit[]): void {
 /** By then the leader has the reason why a first certificate is missing. */
 const HANDSHAKES_MS = 45_000;
 
-async function afterHandshakes({ client, clock }: Session, names: string[]): Promise<readonly UnitView[]> {
-  const deadlineMs = clock.now() + HANDSHAKES_MS;
+async function afterHandshakes(
+  { client, clock }: Session,
+  names: string[],
+  timeoutMs: number,
+): Promise<readonly UnitView[]> {
+  const deadlineMs = clock.now() + Math.min(timeoutMs, HANDSHAKES_MS);
   let answer = await client.units({ names });
   for (;;) {
     const pending = answer.units
@@ -29,22 +33,22 @@ async function afterHandshakes({ client, clock }: Session, names: string[]): Pro
       .find(({ state }) => state === "pending");
     if (!pending || clock.now() >= deadlineMs) break;
     showProgress(`waiting for ${pending.origin}: ${pending.reason}`);
-    answer = await client.units({ names, after: answer.revision, waitSeconds: 2 });
+    answer = await client.units({ names, after: answer.revision, waitSeconds: 1 });
   }
   showProgress(undefined);
   return answer.units;
 }
 
 /** One line for each service of a Compose project that has routes or published ports. A route that does not work also gets a warning. */
-export async function describeEndpoints(session: Session, all: readonly Unit[]): Promise<string[]> {
+export async function describeEndpoints(
+  session: Session,
+  all: readonly Unit[],
+  timeoutMs: number,
+): Promise<string[]> {
   const published = all.filter(({ compose, flotilla }) => compose && flotilla.ports.length > 0);
   if (published.length === 0) return [];
-  const views = (
-    await afterHandshakes(
-      session,
-      published.map(({ name }) => name),
-    )
-  ).filter(isLaunched);
+  const names = published.map(({ name }) => name);
+  const views = (await afterHandshakes(session, names, timeoutMs)).filter(isLaunched);
   const faults = views
     .flatMap(({ siteFaults = [] }) => siteFaults)
     .filter(({ state }) => state !== "expiring");
