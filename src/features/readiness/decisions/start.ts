@@ -136,8 +136,6 @@ function startsUnprepared({ fleet, flotilla, parts, requires, order }: Unit, ctx
 /** systemd refuses to reload its units with less free space in /run. */
 const RUN_MIB_MIN = 16;
 const runSpace = "space /run";
-const storageFull = "the disk with Podman's storage is full";
-const behindLink = "is behind a symbolic link that leaves a writable directory";
 
 export interface StartCheck extends StartNeeds {
   readonly unit: string;
@@ -253,11 +251,12 @@ export function judgeStart(checks: readonly StartCheck[], target: Answers, sourc
           unchecked.add(`PostgreSQL of ${unit}: the version of its data is unknown`);
         else if (!installed.includes(version)) obstacles.add(`PostgreSQL ${version} of ${unit} is missing`);
       } else if (need.kind === "link") {
-        if (here === "refused") obstacles.add(`${subject} ${behindLink}`);
+        if (here === "refused")
+          obstacles.add(`${subject} is behind a symbolic link that leaves a writable directory`);
         else if (here === undefined)
           unchecked.add(`${subject}: its links on the current machine are unknown`);
       } else if (need.kind === "storage") {
-        if (there === "full") obstacles.add(storageFull);
+        if (there === "full") obstacles.add("the disk with Podman's storage is full");
       } else if (there === "missing" || there === "dangling") {
         if (need.uncheckable) unchecked.add(`${subject}: ${need.uncheckable}`);
         else obstacles.add(`${subject} is missing`);
@@ -278,10 +277,8 @@ export function judgeCertainStart(check: StartCheck, answers: Answers) {
   const questions = check.needs.map(questionOf).filter((one) => answers?.get(one) !== "dangling");
   const relevant = new Map(questions.map((one) => [one, answers?.get(one) ?? "unknown"]));
   const { obstacles } = judgeStart([check], relevant, relevant);
-  if (obstacles.some((one) => one.endsWith(behindLink)))
+  const found = new Set(relevant.values());
+  if (found.has("refused"))
     return { obstacles, remedy: "remove the link", alternative: "mount its target instead" };
-  return {
-    obstacles,
-    remedy: obstacles.includes(storageFull) ? "free some space there" : "install what is missing there",
-  };
+  return { obstacles, remedy: found.has("full") ? "free some space there" : "install what is missing there" };
 }
