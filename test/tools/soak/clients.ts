@@ -134,7 +134,8 @@ export function askReplica({ machines }: Rig, number: number, application: Appli
   return Promise.any(machines.map(ask)).catch(() => undefined);
 }
 
-export const urlOf = (application: Application) => `http://${application}.test`;
+export const urlOf = (application: Application) =>
+  `${application === "shop" ? "https" : "http"}://${application}.test`;
 
 export const proxyHosts = ({ machines }: Rig) => machines.filter(({ kernel }) => kernel === "host");
 

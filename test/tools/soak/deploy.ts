@@ -131,8 +131,8 @@ export async function deploy(site: Site) {
   operator.write("units/web/token", "token-1");
   setReplicas(site, site.replicas);
   if (setup.hasShop) operator.local("sed", "-i", `/^Port=/a Route=${urlOf("web")}`, WEB_FILE);
-  const routes = setup.hasShop ? [] : [`routes=${urlOf("web")}=web@.service`];
-  const routing = sets(...routes, "metadata=kernel=host");
+  const setting = setup.hasShop ? "issuer=internal" : `routes=${urlOf("web")}=web@.service`;
+  const routing = sets(setting, "metadata=kernel=host");
   await operator.expect("render", "caddy.service", ...routing, "-o", "units/web");
   await (setup.isCompose ? importImage(site) : prepareStorage[setup.storage](site));
   if (setup.engine === "postgresql")

@@ -24,6 +24,7 @@ import { recovery } from "./steps/recovery.ts";
 import { releases } from "./steps/releases.ts";
 import { offlineRepair } from "./steps/repairs.ts";
 import { replication } from "./steps/replication.ts";
+import { rescue } from "./steps/rescue.ts";
 import { siteReleases } from "./steps/sites.ts";
 import { slowness } from "./steps/slowness.ts";
 import type { Step } from "./steps/step.ts";
@@ -52,6 +53,7 @@ const operation = [
   ...powerCuts,
   ...slowness,
   rebuild,
+  rescue,
   offlineRepair,
 ];
 

@@ -49,7 +49,7 @@ async function insist(site: Site, failure: string, attempt: () => Promise<boolea
     throw new Stuck(failure);
 }
 
-async function cutTogether({ operator }: Site, machines: readonly Machine[]): Promise<void> {
+export async function cutTogether({ operator }: Site, machines: readonly Machine[]): Promise<void> {
   operator.note(`just rig kill ${machines.map(({ name }) => name).join(" ")}`);
   await vanishTogether(machines);
 }
@@ -236,6 +236,22 @@ export const powerCuts: readonly Step[] = [
       await Promise.all(
         site.hosts.map((machine) => sleep(choice.between(0, 4_000)).then(() => boot(site, machine))),
       );
+    },
+  },
+  {
+    name: "late-machine",
+    weight: 2,
+    fits: isCopied,
+    // The newest data return last, after a failover has become possible. No write may be lost.
+    run: async ({ site, choice }) => {
+      await repair(site);
+      await awaitBackup(site);
+      await sleep(1_000);
+      const late = site.database.primary();
+      await cutTogether(site, site.hosts);
+      await Promise.all(site.hosts.filter((host) => host !== late).map((host) => boot(site, host)));
+      await sleep((site.leaseS + choice.between(15, 45)) * 1000);
+      await boot(site, late);
     },
   },
   ...operations.flatMap((operation) =>
