@@ -23,7 +23,7 @@ export interface DnsRecord {
 export const proxySettings = `# The proxy for the routes of all projects. It runs on every machine, and obtains their certificates.
 [[render]]
 template = "caddy.service"
-# Any other proxy for routes that you apply replaces this one.
+# Any other proxy for routes that you deploy replaces this one.
 set.fallback = true
 # With a floating IP address, a single proxy runs, and visitors follow its failover. See docs/guides/ingress.md.
 # set.address = "192.0.2.50/32"

@@ -2,6 +2,7 @@ import { dirname, join } from "node:path";
 import type { Command } from "commander";
 import type { DesiredState, SubmitAnswer } from "../../api/contract/unit.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
+import { overwritesFallback, removeFallback } from "../../features/apply/commands/fallback-proxy.ts";
 import { otherMembersOf } from "../../features/containers/commands/compose-project.ts";
 import { isContainer, isQuadlet } from "../../features/containers/options.ts";
 import { expandReplicaSets, tellFindings } from "../../features/replica-sets/commands/replica-set.ts";
@@ -63,8 +64,10 @@ export async function runStartVerb(
   const resolved = await resolveUnits(session.client, units, isReplacing);
   const hasContainers = resolved.some(({ local }) => isContainer(local?.unit.text ?? ""));
   const found = hasContainers ? await pinned(session, resolved, verb, options) : resolved;
-  const different = found.filter(isDifferent);
-  if (isReplacing) refuseReplacing([...different, ...found.filter(isUnsure)], verb);
+  const overwriting = found.filter(overwritesFallback);
+  const guarded = found.filter((one) => !overwriting.includes(one));
+  const different = guarded.filter(isDifferent);
+  if (isReplacing) refuseReplacing([...different, ...guarded.filter(isUnsure)], verb);
   else refuseDifference(different);
   if (!options.rolling) refuseTemplates(verb, found);
   if (found.some(({ local }) => local?.unit.flotilla.artifact ?? local?.unit.flotilla.image)) {
@@ -80,6 +83,8 @@ export async function runStartVerb(
     );
   }
   const rest = options.rolling ? await roll(session, found, asSubmitted, options) : found;
+  if (overwriting.length > 0) await ask(session, overwriting, undefined, { ...options, replace: true });
+  if (verb !== "submit") await removeFallback(session, rest, timeoutMsOf(options));
   const all = verb === "submit" ? rest : await withProjects(session, rest);
   // fleet's load stops running units. Ours leaves them running.
   const concerned = verb === "load" ? all.filter(({ known }) => known?.desired !== "launched") : all;

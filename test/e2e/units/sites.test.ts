@@ -2,6 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { waitUntil } from "../../tools/rig/process.ts";
 import { openScene } from "../fixtures/scene.ts";
+import { openSite } from "../fixtures/web-load.ts";
 
 // What the cluster says about a site with real proxies, and the change from a proxy on every machine to a single one.
 
@@ -48,7 +49,24 @@ test("with all machines up, the proxy gets an address", async () => {
   await applyProxy(single);
   assert.match((await ctl(["ready"])).stdout, "failed over with its address");
   await expect("destroy", "ingress.service");
-  await applyProxy('issuer = "internal"');
+});
+
+test("a proxy from start takes the place of the fallback, under any name", async () => {
+  for (const name of ["edge", "ingress"]) {
+    await applyProxy('issuer = "internal", fallback = true');
+    await expect("start", "caddy.service.njk", `--set=name=${name}`, "--set=issuer=internal");
+    assert.not.match(await expect("cat", name), "X-FallbackProxy");
+    for (const { address } of rig.machines) {
+      const ask = openSite({ url: "https://web.example.test", addresses: [address] });
+      await waitUntil(LIMIT_MS, `${address} serves the site`, () =>
+        ask("/").then(
+          ({ body }) => body === "ahoy",
+          () => false,
+        ),
+      );
+    }
+    if (name === "edge") await expect("destroy", name);
+  }
 });
 
 test("with a dead machine, that change stops nothing until the death is confirmed", async () => {

@@ -1,6 +1,11 @@
-// The proxy that init writes yields to the user's own, because scripts for release 0.9.0 apply one after init.
+// The proxy that init writes yields to the user's own, because scripts for release 0.9.0 deploy one after init.
 
 import type { UnitView } from "../../../api/contract/unit.ts";
+import { tell } from "../../../cli/output/terminal.ts";
+import type { Session } from "../../../cli/session.ts";
+import { throwOnFailures } from "../../../cli/units/failures.ts";
+import { type Candidate, submissionOf } from "../../../cli/units/resolve.ts";
+import { waitForUnits } from "../../../cli/units/wait.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { excludes, parseKnown } from "./succession.ts";
 
@@ -18,4 +23,34 @@ export function rivalOf(unit: Unit, local: readonly Unit[], known: readonly Unit
   return [...local, ...present.map(parseKnown)].find(
     (other) => other !== unit && (replacesFallback(other) || excludes(unit, other)),
   );
+}
+
+/** Whether the user's own unit takes the name of the fallback, which needs no --replace. */
+export const overwritesFallback = ({ known, local }: Candidate): boolean =>
+  isFallback(known?.text) && local !== undefined && !isFallback(local.unit.text);
+
+/** Destroys the fallback if one of these units, which are about to be loaded or started, is a proxy that needs its place. */
+export async function removeFallback(
+  session: Session,
+  candidates: readonly Candidate[],
+  timeoutMs: number,
+): Promise<void> {
+  const { client } = session;
+  const successor = candidates.find(({ known, local }) => {
+    const unit = local?.unit ?? (known?.proxy && parseKnown(known));
+    return unit && replacesFallback(unit);
+  });
+  if (!successor) return;
+  const { units } = await client.units({ text: true });
+  const names = units.flatMap(({ name, text, isDestroyed }) =>
+    isFallback(text) && !isDestroyed ? name : [],
+  );
+  if (names.length === 0) return;
+  // The sites keep their proxy if the cluster refuses a new definition.
+  const added = candidates.filter(({ known }) => !known);
+  if (added.length > 0) await client.submit({ units: added.map(submissionOf), replace: false });
+  tell(`Note: ${successor.name} replaces the fallback proxy ${names.join(", ")}`);
+  await client.destroy({ names });
+  const failures = await waitForUnits(session, { names, goal: "gone", timeoutMs, isPatient: false });
+  await throwOnFailures(session, failures, timeoutMs);
 }

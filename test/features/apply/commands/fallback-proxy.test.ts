@@ -27,6 +27,29 @@ for (const name of ["ingress", "edge"]) {
       assert.equal(proxiesIn(cluster), [[`${name}.service`, true]]);
     });
 
+  for (const verb of ["start", "submit"])
+    test(`yields to ${name} from ${verb}`, async ({ write, run, cluster }) => {
+      write(project);
+      await run(0, "apply shop");
+      await run(0, `${verb} caddy.service.njk --set name=${name} --set issuer=internal`);
+      const launched = [...cluster.replica.state.units.values()].filter(
+        ({ desired }) => desired === "launched",
+      );
+      assert.is(launched.filter(({ text }) => text.includes("\nProxy=")).length, 1);
+      await run(0, `start ${name}`);
+      assert.equal(proxiesIn(cluster), [[`${name}.service`, true]]);
+    });
+
+  test(`stays if the cluster refuses ${name}`, async ({ write, run, cluster }) => {
+    write({ ...project, "site.pem": "no certificate" });
+    await run(0, "apply shop");
+    assert.match(
+      await run(1, `start caddy.service.njk --set name=${name} --set certificate=site.pem`),
+      /Error.*site.pem/,
+    );
+    assert.equal(proxiesIn(cluster), [["ingress.service", false]]);
+  });
+
   test(`yields to ${name} in the same file`, async ({ write, run, cluster }) => {
     write({ ...project, "shop/flotilla.toml": proxySettings + ownProxy(name) });
     await run(0, "apply shop");
