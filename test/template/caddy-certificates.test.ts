@@ -1,7 +1,7 @@
 // Several proxies, a CA and a name server, each on its own loopback address.
 import { execFileSync } from "node:child_process";
 import { randomInt } from "node:crypto";
-import { appendFileSync, readdirSync, truncateSync } from "node:fs";
+import { appendFileSync, readdirSync, truncateSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -139,5 +139,25 @@ test("a start repairs what a power cut or a concurrent registration has damaged"
   await Promise.all(hosts.map((host) => start(host)));
   await untilIssued(hosts, serials);
 });
+
+for (const emptied of [/(test|intermediate)\.(key|crt|json)$/, /test\.json$/, /test\.(crt|lock)$/])
+  test(`with the internal issuer, a start repairs the empty files ${emptied}`, async () => {
+    const directory = temporaryDirectory();
+    const { address } = await startApplication("app");
+    const serveOnce = async () => {
+      const machine = { environment: { XDG_DATA_HOME: directory } };
+      const proxy = await startProxy({}, {}, { declared: { "site.test": [address] }, machine });
+      const isServed = async () => (await proxy.ask("https://site.test/").catch(String)) === "200 app";
+      await waitUntil(30_000, "the site is served", isServed);
+      await proxy.kill();
+    };
+    await serveOnce();
+    for (const path of [
+      ...readdirSync(directory, { recursive: true }),
+      "caddy/locks/issue_cert_site.test.lock",
+    ])
+      if (emptied.test(path)) writeFileSync(`${directory}/${path}`, "");
+    await serveOnce();
+  });
 
 test.run();

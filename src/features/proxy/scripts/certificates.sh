@@ -1,5 +1,5 @@
 #!/bin/bash
-# certificates.sh prepare ISSUER | await-peers | await-orders: steps in the start and the reload of a proxy that uses ACME.
+# certificates.sh prepare ISSUER | await-peers | await-orders: steps in the start and the reload of a proxy that obtains certificates.
 # It runs as the user caddy. Stored units call it, so the steps must keep their names and arguments.
 set -eu
 shopt -s nullglob
@@ -50,6 +50,7 @@ keep_second_issuer() {
 prepare() {
   local issuer=$1 certificates
   remove_damaged_files
+  [ "$issuer" != internal ] || return 0
   # A validation fails if it reaches a proxy that has not started yet, so the first orders wait.
   certificates=("$storage"/certificates/*/*/*.crt)
   if [ -n "${CADDY_PEERS:-}" ] && [ ${#certificates[@]} = 0 ]; then
