@@ -145,6 +145,22 @@ test("an outage ends when the service passes its check, not when it is placed", 
     assert.ok(ms > 75_000 && ms < 95_000, `${ms}`);
 });
 
+test("a downtime whose beginning no leader saw is reported as a lower bound", async () => {
+  const cluster = await leading("m1", "m2", "m3");
+  await cluster.start({ [unit]: service });
+  const { run } = await notifierOf(cluster);
+  cluster.cutOff(cluster.home(unit));
+  await run(14);
+  // As after a rescue.
+  cluster.replica.state.events.find(({ kind }) => kind === "recovered").isLowerBound = true;
+  await run(40);
+  cluster.cutOff(cluster.home(unit));
+  await run(60);
+  const [first, second] = received(/db/).filter(({ kind }) => kind === "recovered");
+  assert.match(first.message, /^db.service was down for at least \d/);
+  assert.match(second.message, /^db.service was down for \d/);
+});
+
 test("the end of a failover begins with the downtime and the lost writes", async () => {
   const db = await database(standby);
   const { run } = await notifierOf(db);

@@ -161,6 +161,7 @@ const occasionOf = (key: string, name: string, { subjects, wallMs }: Observation
   isOutage: key.startsWith(`${OUTAGE}/`),
   units: subjects.unitsOf(name),
   failedOverAt: subjects.failedOverAt(name),
+  undatedOutageEndedAt: subjects.undatedOutageEndedAt(name),
 });
 
 function delayOf({ kind }: Problem, isUnreachable: boolean, ttlMs: number): number {

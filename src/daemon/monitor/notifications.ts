@@ -116,6 +116,7 @@ export interface Occasion {
   readonly isOutage: boolean;
   readonly units: readonly UnitView[];
   readonly failedOverAt: number | undefined;
+  readonly undatedOutageEndedAt: number | undefined;
 }
 
 /** One notification for all these alerts. It takes its fields from the first, or from the same alert of the main unit. */
@@ -173,7 +174,7 @@ function describePresent(launched: readonly UnitView[]): string {
 function describeOutage(
   { name, since, events, firing }: Incident,
   downtimeMs: number,
-  { units, failedOverAt = -Infinity }: Occasion,
+  { units, failedOverAt = -Infinity, undatedOutageEndedAt = -Infinity }: Occasion,
 ): string {
   const hasReplicas = units.some((unit) => unit.isGlobal || (unit.replicaOf === name && !unit.replication));
   const standbys = units.filter(({ replication }) => replication && replication.role !== "primary");
@@ -182,7 +183,8 @@ function describeOutage(
     standbys.length > 0 &&
     failedOverAt < since &&
     [...events, ...firing].every(({ subject }) => standbys.some((unit) => unit.name === subject));
-  const downtime = `${name} ${hasReplicas || isOfStandbys ? "had replicas down" : "was down"} for ${spanWords(downtimeMs)}`;
+  const length = `${undatedOutageEndedAt >= since ? "at least " : ""}${spanWords(downtimeMs)}`;
+  const downtime = `${name} ${hasReplicas || isOfStandbys ? "had replicas down" : "was down"} for ${length}`;
   const present = describePresent(units.filter(isLaunched));
   const setAside = units.flatMap(({ name: unit, lostWrites = [] }) =>
     lostWrites.filter(({ at }) => Date.parse(at) >= since).map((lost) => ({ unit, lost })),

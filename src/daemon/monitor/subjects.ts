@@ -20,6 +20,8 @@ export interface Subjects {
   runningSince(problem: Problem): number | undefined;
   /** When the replica set last replaced a failed primary. */
   failedOverAt(name: string): number | undefined;
+  /** When the last outage ended whose beginning no leader saw. */
+  undatedOutageEndedAt(name: string): number | undefined;
   /** Whether work that is under way explains the problem. */
   isExpected(problem: Problem): boolean;
   /** The absence of problems proves nothing while a unit starts, or before a new leader has reached its machine. */
@@ -156,6 +158,8 @@ export function subjectsOf(
     runningSince: ({ unit = "" }) => recoveringSince(views.get(unit)),
     failedOverAt: (name) =>
       state.events.findLast(({ kind, unit = "" }) => kind === "failed-over" && nameOf(unit) === name)?.at,
+    undatedOutageEndedAt: (name) =>
+      state.events.findLast((event) => "isLowerBound" in event && nameOf(event.unit) === name)?.at,
     isExpected: ({ kind, unit = "" }) => {
       const view = views.get(unit);
       const isSlowStart = kind === "unit-unhealthy" && view?.health?.code === "slow-start";
@@ -198,6 +202,7 @@ export const memberAlone = (hasLeader: boolean, heardAt: number | undefined): Su
   beganAt: () => heardAt,
   runningSince: () => undefined,
   failedOverAt: () => undefined,
+  undatedOutageEndedAt: () => undefined,
   isExpected: () => false,
   isKnownGood: () => hasLeader,
 });
