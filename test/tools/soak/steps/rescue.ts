@@ -1,5 +1,6 @@
 // Two of the three machines are lost, and return together after the rescue of the third.
 import { readFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Stuck } from "../judge.ts";
 import { persisting } from "../persisting.ts";
 import { DB } from "../setup.ts";
@@ -23,6 +24,8 @@ export const rescue: Step = {
     const whole = readFileSync(`${operator.home}/cluster.toml`, "utf8").trimEnd();
     const tables = whole.split(/\n(?=\[)/);
     await cutTogether(site, lost);
+    // A rescue is refused until the survivor has noticed that it has no leader.
+    await sleep(site.leaseS * 1000);
     operator.write(
       "cluster.toml",
       ...tables.filter((table) => !lost.some(({ name }) => table.includes(`name = "${name}"`))),
