@@ -48,6 +48,8 @@ test("PID 1 executes itself anew", () => undisturbed("systemctl", "daemon-reexec
 
 test("needrestart after an upgrade of the C library", async () => {
   await home.exec("sh", "-c", "for f in /lib/*/libc.so.6; do cp $f $f.new && mv $f.new $f; done");
+  // Its notification scripts exit without reading, which can kill it with SIGPIPE.
+  await home.exec("sh", "-c", "echo '$nrconf{sendnotify} = 0;' >/etc/needrestart/conf.d/test.conf");
   const output = await undisturbed("needrestart", "-r", "a");
   const [restarted, deferred] = output.split("deferred");
   assert.match(restarted ?? "", "systemd-journald.service");

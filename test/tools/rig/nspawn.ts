@@ -26,7 +26,10 @@ function execIn(init: number, argv: readonly string[]): Promise<string> {
     const child = execFile("nsenter", args, limits, (error, stdout, stderr) => {
       clearInterval(resuming);
       if (error === null) resolve(stdout);
-      else reject(new Error(`${argv.join(" ")}: exit ${error.code}: ${(stderr || stdout).trim()}`));
+      else
+        reject(
+          new Error(`${argv.join(" ")}: exit ${error.code ?? error.signal}: ${(stderr || stdout).trim()}`),
+        );
     });
     // A shutdown briefly suspends all processes. nsenter then suspends itself, outside the machine, where nothing would resume it.
     const resuming = setInterval(() => child.kill("SIGCONT"), 1_000);
