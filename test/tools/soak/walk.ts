@@ -13,6 +13,7 @@ import { DB, isReplicated } from "./setup.ts";
 import { closeSite, openSite, type Site, type SiteOptions } from "./site.ts";
 import { repair } from "./steps/faults.ts";
 import { rebuild } from "./steps/rebuild.ts";
+import { rescue } from "./steps/rescue.ts";
 import { startTraffic } from "./traffic.ts";
 
 /** The results of all walks so far. */
@@ -74,9 +75,10 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
       await judge(site, step.expectation?.(setup));
       if (!isPlanned(step.name) || hadDefect || site.operator.failures() > failures)
         site.alerts.excuse(began, Date.now());
-      // A rebuilt cluster knows nothing of the notifications that were due.
-      await judgeAlerts(site, !next || next.step === rebuild);
-      if (!next || next.step === rebuild) await judgeResolutions(site);
+      // A rebuilt or rescued cluster knows nothing of the notifications that were due.
+      const isLastChance = !next || next.step === rebuild || next.step === rescue;
+      await judgeAlerts(site, isLastChance);
+      if (isLastChance) await judgeResolutions(site);
       const seconds = Math.round((Date.now() - began) / 1000);
       print(`step ${number}: ${step.name}, ${seconds} s, database on ${site.database.primary().name}`);
     }

@@ -31,6 +31,7 @@ export const rescue: Step = {
       ...tables.filter((table) => !lost.some(({ name }) => table.includes(`name = "${name}"`))),
     );
     await insist(site, "bootstrap", "cluster.toml", "--rescue", "--yes");
+    site.alerts.abandon();
     const rescuedMs = Date.now();
     const outage = await persisting(patienceS, async () =>
       database.hasWrittenSince(rescuedMs) ? undefined : `${DB} accepts no writes after the rescue`,
