@@ -56,13 +56,18 @@ test("a member whose memory is full is ended alone: another one leads, and redis
 test("a member that was stolen: its keys open nothing, also where a machine was away", async () => {
   assert.equal(await Promise.all([friend, away].map(opens)), [true, true]);
   assert.match(await asked(friend), "MEMBER");
-  const session = `ssh -i /etc/flotilla/ssh_key -o BatchMode=yes -o StrictHostKeyChecking=no root@${friend.address} sleep infinity`;
+  const session = `ssh -i /etc/flotilla/ssh_key -o BatchMode=yes -o StrictHostKeyChecking=no root@${friend.address} 'touch /run/burglar; sleep infinity'`;
+  // On a busy machine, a login reaches the journal late.
+  const journald = (await friend.exec("systemctl", "show", "-P", "MainPID", "systemd-journald")).trim();
+  await friend.exec("sh", "-c", `kill -STOP ${journald}`);
   await stolen.exec("systemd-run", "--unit=burglar", "sh", "-c", session);
+  await friend.exec("sh", "-c", "until [ -e /run/burglar ]; do sleep 0.1; done");
   away.partition();
   await expect("member", "remove", stolen.name);
   await expect("machine", "remove", stolen.address);
   await waitUntil(15_000, "its key is refused", async () => !(await opens(friend)));
   assert.match(await asked(friend), "no cluster certificate and no token");
+  await friend.exec("sh", "-c", `kill -CONT ${journald}`);
   await waitUntil(
     15_000,
     "its session is ended",

@@ -11,6 +11,10 @@ for home in $(getent passwd "$user" root | cut -d: -f6 | sort -u); do
     done
   done
 done
+# Sessions are found in the journal. A login may be under way, and a busy machine logs it late.
+[ $count = 0 ] || sleep 1
+status=0
+case $* in *SHA256:*) timeout 30 journalctl --sync >/dev/null || status=$? ;; esac
 for word; do
   case $word in SHA256:*) ;; *) continue ;; esac
   for pid in $(journalctl -b --quiet --no-pager --output=short SYSLOG_IDENTIFIER=sshd + SYSLOG_IDENTIFIER=sshd-session |
@@ -19,4 +23,5 @@ for word; do
     case $name in sshd*) kill -KILL "$pid" && count=$((count + 1)) ;; esac
   done
 done
+[ $status = 0 ] || { echo "the journal could not be synced, so a session may still be open" >&2; exit 1; }
 echo $count
