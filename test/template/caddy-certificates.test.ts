@@ -1,6 +1,5 @@
 // Several proxies, a CA and a name server, each on its own loopback address.
 import { execFileSync } from "node:child_process";
-import { randomInt } from "node:crypto";
 import { appendFileSync, readdirSync, truncateSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
@@ -13,17 +12,26 @@ import { missing, skipFileIf } from "../needs.ts";
 import { startAcmeServer } from "../tools/rig/acme-server.ts";
 import { startNameServer, ZONE } from "../tools/rig/name-server.ts";
 import { waitUntil } from "../tools/rig/process.ts";
-import { caddy, cleanUp, cleanups, startApplication, startProxy, temporaryDirectory } from "./caddy.ts";
+import {
+  caddy,
+  cleanUp,
+  cleanups,
+  enterPrivateNetwork,
+  startApplication,
+  startProxy,
+  temporaryDirectory,
+} from "./caddy.ts";
 
 skipFileIf(missing(caddy, "pebble", "/usr/sbin/knotd", "nsupdate", "curl", "openssl"));
+enterPrivateNetwork();
 test.after.each(cleanUp);
 
+const network = "127.0.1";
 const ports = { httpPort: 18080, tlsPort: 18443 };
 const routesOf = (names) => Object.fromEntries(names.map((name) => [name, []]));
 
 async function openSite(nameCount, lifetimeS = undefined) {
   const directory = temporaryDirectory();
-  const network = `127.${randomInt(1, 255)}.${randomInt(255)}`;
   const hosts = [11, 12, 13].map((number) => `${network}.${number}`);
   const names = Array.from({ length: nameCount }, (_, index) => `site${index}.${ZONE}`);
   const dns = await startNameServer(directory, `${network}.1`, 15353);
@@ -51,7 +59,7 @@ async function openSite(nameCount, lifetimeS = undefined) {
     for (const host of on)
       for (const name of names)
         await waitUntil(100_000, `${host} has a new certificate for ${name}`, async () => {
-          assert.is(ca.counts().failedValidations, 0, "a validation has failed");
+          assert.is(ca.counts().failedValidations, 0, `a validation has failed:\n${ca.log()}`);
           const serial = await ca.serialAt(host, name);
           return serial !== undefined && !former.includes(serial) && serials.push(serial) > 0;
         });

@@ -6,9 +6,10 @@ import { caddySites } from "../../src/features/proxy/decisions.ts";
 import { pemFor } from "../features/proxy/pem.ts";
 import { missing, skipFileIf } from "../needs.ts";
 import { waitUntil } from "../tools/rig/process.ts";
-import { caddy, cleanUp, startApplication, startProxy } from "./caddy.ts";
+import { caddy, cleanUp, enterPrivateNetwork, startApplication, startProxy } from "./caddy.ts";
 
 skipFileIf(missing(caddy));
+enterPrivateNetwork();
 test.after.each(cleanUp);
 
 const routes = ["http://a.test=a@.service", "http://b.test=b.service"];

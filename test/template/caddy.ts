@@ -1,6 +1,6 @@
 // Runs a rendered caddy.service on loopback as systemd would, on free ports instead of 80 and 443.
 import "../features.ts";
-import { execFile } from "node:child_process";
+import { execFile, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, request } from "node:http";
@@ -14,6 +14,7 @@ import { splitWords } from "../../src/core/unit/values.ts";
 import { caddyVariables } from "../../src/features/proxy/decisions.ts";
 import { findTemplate } from "../../src/template/find.ts";
 import { renderTemplate } from "../../src/template/render.ts";
+import { skipFileIf } from "../needs.ts";
 
 /** FLOTILLA_CADDY selects another version. */
 export const caddy = process.env["FLOTILLA_CADDY"] ?? "/usr/bin/caddy";
@@ -23,6 +24,19 @@ export const cleanups = [];
 
 export async function cleanUp() {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+}
+
+/**
+ * Restarts the test file in its own network namespace. The unit changes a kernel setting without which a reload resets new
+ * connections, and a test must not change it for the host. No other test can take a free port there, either.
+ */
+export function enterPrivateNetwork() {
+  if (process.env["FLOTILLA_PRIVATE_NETWORK"]) return;
+  const setup = fileURLToPath(new URL("./private-network.sh", import.meta.url));
+  const namespaces = process.getuid() === 0 ? ["--net"] : ["--net", "--map-root-user"];
+  const run = (...argv) => spawnSync("unshare", [...namespaces, "sh", setup, ...argv], { stdio: "inherit" });
+  skipFileIf(run("true").status === 0 ? undefined : "cannot set up a network namespace");
+  process.exit(run(process.execPath, ...process.execArgv, ...process.argv.slice(1)).status ?? 1);
 }
 
 /** An application that answers with its name, closes the connection for /crash, and echoes after an upgrade. */
