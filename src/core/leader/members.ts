@@ -71,31 +71,33 @@ export function followMemberKeys(context: Leader): Part {
       );
     }
   };
-  const removeRevokedKeys = async (machine: string): Promise<void> => {
-    const keys = revokedSshKeys(view.state);
-    const wanted = keys.join("\n");
-    if (wanted === (removed.get(machine) ?? "")) return;
-    const removing = controllers.get(machine)?.link?.dropKeys(keys);
-    if (!removing) return;
-    removed.set(machine, wanted);
-    try {
-      const count = await removing;
+  const removals = createQueue(context, {
+    decide: (machine) => {
+      const keys = revokedSshKeys(view.state);
+      const link = controllers.get(machine)?.link;
+      return link && keys.join("\n") !== (removed.get(machine) ?? "") ? { task: { link, keys } } : {};
+    },
+    perform: async (machine, { link, keys }) => {
+      const count = await link.dropKeys(keys);
+      removed.set(machine, keys.join("\n"));
       if (count > 0) log("notice", "deleted the SSH keys of removed members", { machine });
-    } catch (error) {
-      removed.delete(machine);
-      log("warning", `could not delete the SSH keys of removed members: ${describeError(error)}`, {
-        machine,
-      });
-    }
-  };
+    },
+    onProblem: (machine) => {
+      const reason = removals.problem(machine);
+      log("warning", `could not delete the SSH keys of removed members: ${reason}`, { machine });
+    },
+  });
   const stopListening = consensus.onMembers(recordKeys);
   recordKeys();
   return {
     look: (machines) => {
       recordKeys();
-      for (const machine of machines) void removeRevokedKeys(machine);
+      removals.look(machines);
     },
-    end: stopListening,
+    end: () => {
+      stopListening();
+      removals.end();
+    },
   };
 }
 
