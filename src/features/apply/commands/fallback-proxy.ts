@@ -49,7 +49,9 @@ export async function removeFallback(
   // The sites keep their proxy if the cluster refuses a new definition.
   const added = candidates.filter(({ known }) => !known);
   if (added.length > 0) await client.submit({ units: added.map(submissionOf), replace: false });
-  tell(`Note: ${successor.name} replaces the fallback proxy ${names.join(", ")}`);
+  tell(
+    `Note: ${successor.name} replaces the fallback proxy ${names.join(", ")}; to go back, destroy ${successor.name} and apply the project again`,
+  );
   await client.destroy({ names });
   const failures = await waitForUnits(session, { names, goal: "gone", timeoutMs, isPatient: false });
   await throwOnFailures(session, failures, timeoutMs);

@@ -40,6 +40,15 @@ for (const name of ["ingress", "edge"]) {
       assert.equal(proxiesIn(cluster), [[`${name}.service`, true]]);
     });
 
+  test(`returns after ${name} is destroyed`, async ({ write, run, cluster }) => {
+    write(project);
+    await run(0, "apply shop");
+    await run(0, `start caddy.service.njk --set name=${name} --set issuer=internal`);
+    await run(0, `destroy ${name}`);
+    await run(0, "apply shop");
+    assert.equal(proxiesIn(cluster), [["ingress.service", false]]);
+  });
+
   test(`stays if the cluster refuses ${name}`, async ({ write, run, cluster }) => {
     write({ ...project, "site.pem": "no certificate" });
     await run(0, "apply shop");
