@@ -130,6 +130,7 @@ test("ready finds a missing program, file, user or group, and says what it canno
     "user.service": `${service}User=no-such-user\n`,
     "optional.service":
       "[Service]\nExecStartPre=-/no/x\nExecStart=sh\nEnvironmentFile=-/no/env\nDynamicUser=yes\nUser=no-such-user\n",
+    "built.service": '[Service]\nExecStartPre=sh build -o"/no/built"\nExecStart=/no/built\n',
     "fetched.service": "[Service]\nExecStartPre=cp /bin/sh /no/app\nExecStart=/no/app\n",
     "volume.service": `${mounted}[Service]\nExecStart=/mnt/db/app\n`,
   });

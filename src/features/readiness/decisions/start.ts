@@ -46,9 +46,7 @@ function startNeedsOf(unit: Unit, required: readonly Unit[], data: readonly stri
     : { text: unit.text, files: unit.attachments };
   const ctx = contextOf({ name: unit.name, text, attachments: files });
   const values = (key: string): string[] => listOf(ctx, "Service", key).map(({ value }) => value);
-  const commands = ["ExecCondition", "ExecStartPre", "ExecStart", "ExecStartPost"]
-    .flatMap(values)
-    .map((line) => parseExecLine(line, "keep"));
+  const commands = ["ExecCondition", "ExecStartPre", "ExecStart", "ExecStartPost"].flatMap(values);
   const jobs = required.filter(({ type }) => type === "service").map(({ text }) => text);
   // The shipped templates feed their scripts to the shell on standard input.
   const preparation = [...jobs, ...values("ExecStartPre"), ...values("StandardInputText")].join("\n");
@@ -83,8 +81,10 @@ function startNeedsOf(unit: Unit, required: readonly Unit[], data: readonly stri
       uncheckable: whyUncheckable(kind, name, expandSpecifiers(earlier, ctx.name) ?? earlier),
     };
   };
-  const programs = commands.flatMap(({ isOptional, program }, index) => {
-    const earlier = [...jobs, ...commands.slice(0, index).flatMap(({ words }) => words.slice(1))].join("\n");
+  const programs = commands.flatMap((command, index) => {
+    const { isOptional, program } = parseExecLine(command, "keep");
+    // The quotes stay, because they delimit the path in an argument such as -o"/opt/app".
+    const earlier = [...jobs, ...commands.slice(0, index).map((line) => line.replace(/^\S+/, ""))].join("\n");
     return isOptional ? [] : [need("program", program, earlier, index === 0)];
   });
   // Without its programs parameter, postgresql.service looks for the server when it starts.
