@@ -63,6 +63,7 @@ const cases = [
   ["app.tgz", `${pack} | head -c -9`, "ExecStart=@/bin/run", /not a complete tar archive: .*end of file/],
   ["app.tar", "tar -c -C top bin/run | head -c 515", "ExecStart=@/bin/run", /not a complete tar archive: \w/],
   ["app.tgz", `touch top/README; ${pack}`, "ExecStart=@/bin/run @/run", "accepted"],
+  ["app.tgz", `cp -p top/bin/run 'top/a b'; ${pack}`, "ExecStart=@/a\\sb", "accepted"],
   ["app", "cat /bin/true", "ExecStart=@", "accepted"],
   ["data.gz", "gzip <top/bin/run", "ExecStart=/bin/zcat @", "accepted"],
   [

@@ -44,7 +44,7 @@ export function usedPathsOf(unit: Unit): UsedPath[] {
       wholeText(unit.text, unit.attachments),
     );
   for (const line of ["ExecCondition", "ExecStartPre", "ExecStart", "ExecStartPost"].flatMap(values)) {
-    const { program, words, isOptional, isValid } = parseExecLine(line, "decode");
+    const { program, words, isOptional, isValid } = parseExecLine(line, "keep");
     if (isValid && !isOptional) {
       use(program, "program", needsInterpreter);
       for (const word of words.slice(1)) use(word, "argument");
