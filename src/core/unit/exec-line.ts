@@ -1,7 +1,7 @@
 import { splitWords } from "./values.ts";
 
 /** The value of an option such as ExecStart=. */
-export interface ExecLine {
+interface ExecLine {
   /** It has the prefix `-`, so its failure is ignored. */
   readonly isOptional: boolean;
   /** The first word without prefixes, which may also stand within its quotes. */
@@ -31,4 +31,20 @@ export function parseExecLine(value: string, escapes: "decode" | "keep" | "drop"
     words,
     isValid: split !== undefined,
   };
+}
+
+/** The commands of a line, as they are written. Only a `;` that stands alone, without quotes or a backslash, separates them. */
+export function splitCommands(value: string): string[] {
+  const commands: string[] = [];
+  let start = 0;
+  let quote: string | undefined;
+  for (const { 0: token, index } of value.matchAll(/\\.|["']|(?<=\s);(?!\S)/g)) {
+    if (token === quote) quote = undefined;
+    else if (token === '"' || token === "'") quote ??= token;
+    else if (token === ";" && quote === undefined) {
+      commands.push(value.slice(start, index));
+      start = index + 1;
+    }
+  }
+  return [...commands, value.slice(start)].flatMap((command) => command.trim() || []);
 }

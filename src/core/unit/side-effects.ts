@@ -1,6 +1,6 @@
 // Finds the effects of a service that killing its cgroup does not undo: processes outside it, and setup such as addresses.
 
-import { parseExecLine } from "./exec-line.ts";
+import { parseExecLine, splitCommands } from "./exec-line.ts";
 import type { Assignment } from "./file.ts";
 import { expandSpecifiers } from "./name.ts";
 import { assignmentsIn, isSet, lastOf, listOf, type ParseContext } from "./parse-context.ts";
@@ -63,7 +63,9 @@ export const loginServices: readonly string[] = logins.flatMap(({ pamServices })
 
 /** What a service's Exec lines and PAMName= start outside its cgroup, as far as the lines show it. Scripts are not read. */
 export function readOutsiders(ctx: ParseContext): readonly Outsider[] {
-  const lines = assignmentsIn(ctx, "Service").filter(({ key }) => key.startsWith("Exec"));
+  const lines = assignmentsIn(ctx, "Service")
+    .filter(({ key }) => key.startsWith("Exec"))
+    .flatMap(perCommand);
   const ownContainers = lines.flatMap(({ value }) => ownContainerOf(value) ?? []);
   const ofCommands = lines
     .filter(({ value }) => !runsIn(ownContainers, value))
@@ -76,10 +78,16 @@ export function readOutsiders(ctx: ParseContext): readonly Outsider[] {
   return pam ? [...ofCommands, loginAt(pam.line, "PAMName=", [pam.text])] : ofCommands;
 }
 
+/** An assignment whose value is one command of `wholeValue`. */
+type ExecCommand = Assignment & { readonly wholeValue: string };
+
+const perCommand = (assignment: Assignment): ExecCommand[] =>
+  splitCommands(assignment.value).map((value) => ({ ...assignment, value, wholeValue: assignment.value }));
+
 /** The arguments of a line that consists of `podman SUBCOMMAND`; none for any other line. */
 function podmanArguments(line: string, subcommand: string): readonly string[] {
   const [program = "", given, ...rest] = commandsIn(line)[0] ?? [];
-  return baseName(program) === "podman" && given === subcommand && !rest.includes(";") ? rest : [];
+  return baseName(program) === "podman" && given === subcommand ? rest : [];
 }
 
 /** The name of the container that a line starts within the unit's cgroup. */
@@ -119,14 +127,17 @@ const loginAt = (line: number, command: string, pamServices: readonly string[]):
 
 /** The commands in an Exec line, and in a shell script within it, as words without systemd's prefixes. */
 function commandsIn(value: string): (readonly string[])[] {
-  const { words } = parseExecLine(value, "drop");
+  const { program, words } = parseExecLine(value, "drop");
   const scripts = words.filter((word) => /\s/.test(word)).flatMap((word) => word.split(/[;&|\n]+|\$\(|`/));
-  return [words, ...scripts.map((script) => splitWords(script.trim(), "drop") ?? script.trim().split(/\s+/))];
+  return [
+    [program, ...words.slice(1)],
+    ...scripts.map((script) => splitWords(script.trim(), "drop") ?? script.trim().split(/\s+/)),
+  ];
 }
 
 function outsiderOf(
   ctx: ParseContext,
-  assignment: Assignment,
+  assignment: ExecCommand,
   words: readonly string[],
 ): Outsider | undefined {
   const at = commandAt(words);
@@ -195,9 +206,10 @@ function containerOf(
 }
 
 /** The line with an option that keeps the container within reach of the fence. */
-function remedyFor({ key, value }: Assignment, program: string, sub: string): string {
+function remedyFor({ key, value, wholeValue }: ExecCommand, program: string, sub: string): string {
   const option = program === "podman" ? "--cgroups=split" : `--cgroup-parent=${slice}`;
-  return `${key}=${value.replace(new RegExp(`(${program}\\b.*?\\s${sub})(\\s)`), `$1 ${option}$2`)}`;
+  const corrected = value.replace(new RegExp(`(${program}\\b.*?\\s${sub})(\\s)`), `$1 ${option}$2`);
+  return `${key}=${wholeValue.replace(value, () => corrected)}`;
 }
 
 /** What a service sets up outside its processes and mounts, such as an address, and undoes with its own commands. */
@@ -228,7 +240,7 @@ const harmless = new Set(
  */
 export function readSetup(ctx: ParseContext): Setup | undefined {
   if (ctx.name.type !== "service") return undefined;
-  const commands = (key: string) => listOf(ctx, "Service", key).filter(({ value }) => value !== "");
+  const commands = (key: string) => listOf(ctx, "Service", key).flatMap(perCommand);
   // With its own root directory nothing could record how the commands end.
   if (["RootDirectory", "RootImage"].some((key) => lastOf(ctx, "Service", key))) return undefined;
   const staysUp = isSet(ctx, "Service", "RemainAfterExit");

@@ -37,7 +37,15 @@ test("a command in the unit's own container stays in the unit's cgroup", () => {
   for (const other of ["podman exec db web", "podman exec --user web db x", "docker exec web x"])
     assert.is(commands(run, `ExecStop=${other}`).length, 1, other);
   assert.is(commands("ExecStart=podman run --name web nginx", "ExecStop=podman exec web x").length, 2);
-  assert.equal(commands(run, "ExecStop=podman exec web x ; systemd-run y"), ["podman exec"]);
+  assert.equal(commands(run, "ExecStop=podman exec web x ; systemd-run y"), ["systemd-run"]);
+});
+
+test("each command of a line counts, with its own prefixes and options", () => {
+  const [{ remedy }] = outsiders("ExecStartPre=true ; -podman run x $$");
+  assert.is(remedy, "ExecStartPre=true ; -podman run --cgroups=split x $$");
+  assert.equal(commands('ExecStart="-docker" run x'), ["docker run"]);
+  assert.equal(commands("ExecStartPre=podman run x ; podman run --cgroups=split y"), ["podman run"]);
+  assert.equal(commands("ExecStart=echo \\; docker run x ';' docker run y"), []);
 });
 
 test("the line that would mend it is shown, and what is in the slice is known", () => {

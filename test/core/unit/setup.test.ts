@@ -39,4 +39,12 @@ test("a driver's volume has a proof of its own, and a root directory hides the n
   assert.is(setup(`${lasting}RootDirectory=/srv/x\nExecStart=a\nExecStop=b`), undefined);
 });
 
+test("commands that share a line count like those on separate lines", () => {
+  const after = (start, stop) =>
+    setup(`Type=oneshot\nRemainAfterExit=yes\nExecStart=${start}\nExecStop=${stop}`)?.after;
+  assert.is(after("ip a add x", "rm /x ; ip a del x"), "one");
+  assert.is(after("ip a add x ; arping x", "kill $MAINPID ; ip a del x"), "many");
+  assert.is(after("touch /x", "find /x -exec rm {} \\; -print ; -sync ;"), undefined);
+});
+
 test.run();

@@ -1,5 +1,5 @@
 import { artifactDirectory } from "../../../core/lease/paths.ts";
-import { type ExecLine, parseExecLine } from "../../../core/unit/exec-line.ts";
+import { parseExecLine, splitCommands } from "../../../core/unit/exec-line.ts";
 import { expandSpecifiers } from "../../../core/unit/name.ts";
 import {
   assignmentsIn,
@@ -172,8 +172,10 @@ export function readCommands(ctx: ParseContext, key: string): Command[] {
     return /^\$\w+$/.test(word) ? (splitWords(text, "drop") ?? []) : [text];
   };
   return assignments.flatMap(({ value, line }) =>
-    splitAtSemicolons(parseExecLine(value, "decode"))
-      .flatMap((words) => [words, ...(containerOf(words) ? [] : scriptIn(words))])
+    splitCommands(value)
+      .map((command) => parseExecLine(command, "decode"))
+      .filter(({ isValid }) => isValid)
+      .flatMap(({ words }) => [words, ...(containerOf(words) ? [] : scriptIn(words))])
       .map((words) => ({ words: words.flatMap(expand), line })),
   );
 }
@@ -187,14 +189,6 @@ const readWords = (ctx: ParseContext, key: string): { text: string; line: number
 /** A specifier that only the machine can expand is kept, so that the rest of a path is still known. */
 const expandKnown = ({ name }: ParseContext, text: string): string =>
   text.replace(/%./gu, (specifier) => expandSpecifiers(specifier, name) ?? specifier);
-
-function splitAtSemicolons({ words, isValid }: ExecLine): string[][] {
-  const commands: string[][] = [[]];
-  for (const word of isValid ? words : [])
-    if (word === ";") commands.push([]);
-    else commands.at(-1)?.push(word);
-  return commands;
-}
 
 /** The commands after `sh -c`. A command substitution becomes one unknown word. */
 function scriptIn(words: readonly string[]): string[][] {
