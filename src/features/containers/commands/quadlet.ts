@@ -27,7 +27,7 @@ export async function generateQuadletArguments(
   }
   refusePods(files);
   for (const { name, text } of files)
-    if (/%h\b/.test(text))
+    if (/%h\b/.test(text.replaceAll("%%", "")))
       warn({ at: name, message: "%h expands to /root on the machines, not to your home directory" });
   const { units: made, messages } = await client.call("POST /v1/quadlet", { body: { files } });
   for (const message of messages) warn({ at: null, message });

@@ -46,6 +46,7 @@ test("the generator gets lines as it reads them, however an editor saved the fil
 
 test("%h, which was the home of whoever wrote it, is said to be root's on the machines", async () => {
   writeFileSync(join(directory, "home.container"), "[Container]\nImage=nginx\nVolume=%h/data:/data\n");
+  writeFileSync(join(directory, "literal.container"), "[Container]\nImage=nginx\nExec=date +%%h\n");
   const { write } = process.stderr;
   let said = "";
   process.stderr.write = (text) => {
@@ -54,10 +55,12 @@ test("%h, which was the home of whoever wrote it, is said to be root's on the ma
   };
   try {
     await submit("home.container");
+    await submit("literal.container");
   } finally {
     process.stderr.write = write;
   }
   assert.match(said, "Warning: home.container: %h expands to /root on the machines");
+  assert.not.match(said, "literal.container");
 });
 
 test.run();
