@@ -93,6 +93,17 @@ test("a wrong password and another processor are refused before anything changes
   for (const machine of rig.machines) assert.equal(await imagesOn(machine), []);
 });
 
+test("an image that is built after its first apply arrives with the next one", async () => {
+  container("late", "localhost/late");
+  rmSync(`${site}/web.container`);
+  assert.is((await ctl(["apply", site])).code, 1);
+  build("localhost/late", "late");
+  await apply();
+  assert.is(await versionOf("late.service"), "late");
+  rmSync(`${site}/late.container`);
+  await expect("destroy", "late.service");
+});
+
 test("a tag is pinned, its image is on every machine, and a second apply changes nothing", async () => {
   const id = build(web, "one");
   container("web", web, "Secret=auth.json");

@@ -7,7 +7,7 @@ import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { createGunzip } from "node:zlib";
 import { onExit } from "../../../cli/exit.ts";
-import { showProgress } from "../../../cli/output/terminal.ts";
+import { logProgress, showProgress } from "../../../cli/output/terminal.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { checksumOf } from "../../artifacts/commands/checksum.ts";
 import { type Image, volumesIn } from "../options.ts";
@@ -21,7 +21,17 @@ export interface LocalImage extends Image {
 export interface ImageSearch {
   readonly found?: LocalImage;
   readonly lack: string;
+  /** Why the image that was found may not be the intended one. */
+  readonly warning?: string | undefined;
 }
+
+/** An engine's description of an image, or its reason for giving none. */
+type Inspection =
+  | { readonly shownId: string; readonly layers: readonly string[]; readonly config: string | undefined }
+  | { readonly problem: string; readonly isInstalled: boolean };
+
+/** A Docker that hangs must not block an image of Podman. */
+const COMPARISON_MS = 3_000;
 
 /** The manifest.json of `podman save` and `docker save`. */
 type Manifest = readonly [{ readonly Config: string; readonly Layers: readonly string[] }];
@@ -36,39 +46,77 @@ export async function findLocalImage(
   knownId: string | undefined,
   signal: AbortSignal,
 ): Promise<ImageSearch> {
-  const answers: string[] = [];
-  for (const engine of ["podman", "docker"]) {
-    // Docker refuses a template that names a key which the configuration lacks.
-    const format = "{{.Id}} {{range .RootFS.Layers}}{{.}} {{end}}\n{{json .Config}}";
-    const inspect = [engine, "image", "inspect", "--format", format, reference];
-    const output = await run(inspect, signal, (stdout) => stdout.toArray()).catch((error) => {
-      answers.push(
-        error.code === "ENOENT" ? `${engine} is not installed` : `${engine}: ${describeError(error)}`,
-      );
-      return [];
-    });
-    if (signal.aborted) throw new FlotillaError("interrupted", "interrupted");
-    const [hashes = "", config] = Buffer.concat(output).toString().split("\n");
-    const [shown, ...layers] = hashes.match(/[\da-f]{64}/g) ?? [];
-    if (shown === undefined) continue;
-    const unreadable = (cause: unknown): never => {
-      if (signal.aborted) throw new FlotillaError("interrupted", "interrupted");
-      throw new FlotillaError("image-unreadable", `cannot read ${reference} from ${engine}`, {
-        cause,
-        hint: "nothing was changed; if the disk is full, set TMPDIR to a directory with room for the image",
-      });
+  logProgress();
+  const podman = await inspect("podman", reference, signal);
+  const engine = "problem" in podman ? "docker" : "podman";
+  const docker = await inspect(
+    "docker",
+    reference,
+    engine === "docker" ? signal : AbortSignal.timeout(COMPARISON_MS),
+  );
+  if (signal.aborted) throw new FlotillaError("interrupted", "interrupted");
+  const chosen = engine === "podman" ? podman : docker;
+  if ("problem" in chosen)
+    return {
+      lack: [podman, docker].flatMap((answer) => ("problem" in answer ? answer.problem : [])).join("; "),
     };
-    let saved: Promise<readonly string[]> | undefined;
-    const paths = () => (saved ??= save(engine, reference, `sha256:${shown}`, signal));
-    // With its containerd image store, Docker shows the digest of a manifest as the ID.
-    const isId = engine === "podman" || shown === knownId;
-    const id = isId ? shown : ((await checksumOf((await paths().catch(unreadable))[0] ?? "")) ?? "");
-    const pathOf = async (hash: string): Promise<string> =>
-      uncompressed((await paths())[[id, ...layers].indexOf(hash)] ?? "", signal);
-    const volumes = volumesIn(config ? JSON.parse(config)?.Volumes : undefined);
-    return { found: { id, layers, ...volumes, pathOf: (hash) => pathOf(hash).catch(unreadable) }, lack: "" };
+  const { shownId, layers, config } = chosen;
+  const unreadable = (cause: unknown): never => {
+    if (signal.aborted) throw new FlotillaError("interrupted", "interrupted");
+    throw new FlotillaError("image-unreadable", `cannot read ${reference} from ${engine}`, {
+      cause,
+      hint: "nothing was changed; if the disk is full, set TMPDIR to a directory with room for the image",
+    });
+  };
+  let saved: Promise<readonly string[]> | undefined;
+  const paths = () => (saved ??= save(engine, reference, `sha256:${shownId}`, signal));
+  // With its containerd image store, Docker shows the digest of a manifest as the ID.
+  const isId = engine === "podman" || shownId === knownId;
+  const id = isId ? shownId : ((await checksumOf((await paths().catch(unreadable))[0] ?? "")) ?? "");
+  const pathOf = async (hash: string): Promise<string> =>
+    uncompressed((await paths())[[id, ...layers].indexOf(hash)] ?? "", signal);
+  const volumes = volumesIn(config ? JSON.parse(config)?.Volumes : undefined);
+  return {
+    found: { id, layers, ...volumes, pathOf: (hash) => pathOf(hash).catch(unreadable) },
+    lack: "",
+    warning: warningOf(reference, podman, docker, id !== knownId),
+  };
+}
+
+function warningOf(
+  reference: string,
+  podman: Inspection,
+  docker: Inspection,
+  isNew: boolean,
+): string | undefined {
+  if ("problem" in podman)
+    return podman.isInstalled && isNew
+      ? `${reference} comes from Docker, not from Podman (${podman.problem})`
+      : undefined;
+  if ("problem" in docker || docker.layers.join() === podman.layers.join()) return undefined;
+  return `${reference} comes from Podman, but Docker has a different image of that name; remove the outdated one`;
+}
+
+async function inspect(engine: string, reference: string, signal: AbortSignal): Promise<Inspection> {
+  showProgress(`looking for ${reference} in ${engine}`);
+  // Docker refuses a template that names a key which the configuration lacks.
+  const format = "{{.Id}} {{range .RootFS.Layers}}{{.}} {{end}}\n{{json .Config}}";
+  try {
+    const output = await run([engine, "image", "inspect", "--format", format, reference], signal, (stdout) =>
+      stdout.toArray(),
+    );
+    const [hashes = "", config] = Buffer.concat(output).toString().split("\n");
+    const [shownId, ...layers] = hashes.match(/[\da-f]{64}/g) ?? [];
+    return shownId
+      ? { shownId, layers, config }
+      : { problem: `${engine} shows no image ID`, isInstalled: true };
+  } catch (error) {
+    const isInstalled = (error as NodeJS.ErrnoException).code !== "ENOENT";
+    return {
+      problem: isInstalled ? `${engine}: ${describeError(error)}` : `${engine} is not installed`,
+      isInstalled,
+    };
   }
-  return { lack: answers.join("; ") };
 }
 
 /** Unpacks an image, and returns the paths of its configuration and its layers. The ID is used, because the tag may move meanwhile. */

@@ -103,7 +103,10 @@ function createPinner(session: Session, options: PinOptions, defaultPolicy: Pull
     const { reference } = wanted;
     const earlier = present.get(unit.name) ?? present.get(parseUnitName(unit.name).template ?? "");
     const kept = pinAmong([...(earlier ? [earlier] : []), ...present.values()], reference);
-    if (earlier?.hash === unit.hash && repinWith !== undefined) {
+    // The unit may have been applied before its image was built.
+    const isRepair =
+      isUpdating && isLocalImage(reference) && earlier?.hash === unit.hash && failsEverywhere(earlier);
+    if (earlier?.hash === unit.hash && repinWith !== undefined && !isRepair) {
       if (!isLocalImage(reference) || (await findLocal(reference, kept)))
         tell(
           `Note: the image of ${unit.name} is not pinned. To pin it, use ${repinWith}; this restarts the unit if it is running.`,
@@ -115,6 +118,8 @@ function createPinner(session: Session, options: PinOptions, defaultPolicy: Pull
       if (!isLocalImage(reference))
         return pull(session, await withCredentials(local, options), reference, kept, warn);
       const found = await findLocal(reference, kept);
+      const message = localImages.get(reference)?.warning;
+      if (message) warn({ at: unit.name, message });
       const lack = `this host cannot provide it (${localImages.get(reference)?.lack})`;
       if (!found && !kept && runsOtherTag(earlier, reference) && !(await isOnMachines(session, local)))
         throw new FlotillaError("image-pull", `the cluster lacks ${reference}, and ${lack}`, {
@@ -148,6 +153,9 @@ function createPinner(session: Session, options: PinOptions, defaultPolicy: Pull
     }
   };
 }
+
+const failsEverywhere = ({ observed }: UnitView): boolean =>
+  observed.length > 0 && observed.every(({ active, isCrashing }) => active === "failed" || isCrashing);
 
 /** Such a unit gets its images from this host, so a missing tag would only stop it. */
 function runsOtherTag(earlier: UnitView | undefined, reference: string): boolean {

@@ -91,6 +91,30 @@ test("a local tag that exists nowhere does not replace a running image", async (
   assert.match((await pin(typo, failure({ isOnMachine: true }), options)).warning, "is not pinned");
 });
 
+test("the choice between two engines is reported if it matters", async () => {
+  const local = [generated("localhost/web")];
+  engine("podman", `echo ${one.id} ${hashOf("a")}`);
+  engine("docker", `echo ${two.id} ${hashOf("a")}`);
+  assert.is((await pin(local)).warning, "");
+  engine("docker", `echo ${two.id} ${hashOf("b")}`);
+  const { ids, warning } = await pin(local);
+  assert.equal(ids, [one.id]);
+  assert.match(warning, "comes from Podman, but Docker has a different image");
+});
+
+test("a unit that failed for lack of its local image gets it once it is built", async () => {
+  const unit = generated("localhost/web");
+  engine("podman", `echo ${one.id}`);
+  const idWith = (observed, isUpdating = true) =>
+    outcomeOf(unit, undefined, { known: [{ ...unit, observed }], isUpdating });
+  const failed = { active: "failed" };
+  assert.is(await idWith([failed]), one.id);
+  assert.is(await idWith([{ active: "activating", isCrashing: true }]), one.id);
+  assert.is(await idWith([failed, { active: "active" }]), undefined);
+  assert.is(await idWith([]), undefined);
+  assert.is(await idWith([failed], false), undefined);
+});
+
 test("a known digest needs no registry, unless the platform changes", async () => {
   const reference = `r.test/web@sha256:${hashOf("d")}`;
   const known = (await pin([generated(reference)], one)).pinned;
@@ -227,7 +251,8 @@ test("an image of Docker's containerd store is known by its configuration and it
   execFileSync("tar", ["-cf", "../saved.tar", "."], { cwd: join(directory, "saved") });
   const inspect = `[ "$1" = save ] || exec echo sha256:${hashOf("f")} sha256:${sum("layer")}`;
   engine("docker", `${inspect}; cat ${directory}/saved.tar`);
-  const { locals, pinned } = await pin([generated("localhost/web")]);
+  const { locals, pinned, warning } = await pin([generated("localhost/web")]);
+  assert.match(warning, /comes from Docker.*podman failed with exit status 125/);
   assert.equal(pinned[0].flotilla.image, {
     reference: "localhost/web",
     id: sum("{}"),
