@@ -182,8 +182,11 @@ function startFailed(unit: string, result: JobResult, dropIn = ""): FlotillaErro
   if (result === "assert" && source !== undefined)
     return stepFailed(unit, "source-missing", `${source} is missing`, "mount the storage on the machine");
   const type = unit.slice(unit.lastIndexOf(".") + 1);
-  const why =
-    result === "unsupported" ? `: this machine does not support ${type} units (it may be a container)` : "";
+  const explanations: Partial<Record<JobResult, string>> = {
+    unsupported: `: this machine does not support ${type} units (it may be a container)`,
+    dependency: ": a required unit did not start (see systemctl --failed on the machine)",
+  };
+  const why = explanations[result] ?? "";
   return stepFailed(unit, `job-${result}`, `systemd start job finished with result "${result}"${why}`);
 }
 

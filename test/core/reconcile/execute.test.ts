@@ -116,7 +116,9 @@ test("a start that did not happen is not noted as one, for later leaders too", a
   const { machine, failures, run } = await executor("x.service");
   machine.results.set("start x.service", "dependency");
   await run({ do: "start", generation: 7, exclusive: false, reason: "" });
-  assert.equal(failures, ['x.service: x.service: systemd start job finished with result "dependency"']);
+  assert.equal(failures, [
+    'x.service: x.service: systemd start job finished with result "dependency": a required unit did not start (see systemctl --failed on the machine)',
+  ]);
   assert.is.not(machine.started.get("x.service"), 7);
 });
 
