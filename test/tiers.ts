@@ -10,7 +10,8 @@ const inFolder = (folder: string, names: string): string[] =>
 /** These take too much processor time for `npm test`. `just ci` and the hosted workflow run them. */
 export const costlyFiles = inFolder(
   "test",
-  `compat/earlier-rendering features/apply/commands/compose cli/project-names features/apply/commands/dry-run
+  `template/caddy-certificates features/proxy/dns-records
+  compat/earlier-rendering features/apply/commands/compose cli/project-names features/apply/commands/dry-run
   features/apply/commands/compose-output features/repairs/commands/exec cli/releases features/apply/commands/fallback-proxy
   features/artifacts/transfers api/views/unit-cache cli/shells bootstrap/run
   features/apply/commands/apply-guards features/apply/commands/build compat/released-templates
@@ -37,12 +38,12 @@ export const costlyFiles = inFolder(
 /** Likewise, but these only compute, so `just ci` can run them at a low priority beside the rigs. */
 export const longFiles = inFolder("test", "tools/sim/cluster tools/fuzz/fuzz core/raft/simulation");
 
-/** These need no machines, but are slow. Only `just ci` runs them. */
+/** These need no machines, but are slow. Only `just ci` runs them, at a priority so low that they can stall for seconds. */
 export const slowFiles = inFolder(
   "test",
   `cli/transcript core/leader/requests/large-submissions daemon/alone install page/browser template/parameters-stay-text
   template/jinja-reference tools/demo/demo tools/help
-  template/caddy-certificates features/proxy/dns-records features/diagnosis/check-output released/commands released/inputs`,
+  features/diagnosis/check-output released/commands released/inputs`,
 );
 
 /** The beginnings of the paths of the client's tests, which also run on macOS. */

@@ -90,8 +90,8 @@ test("a missing or wrong DNS record is reported with the CA's reason", async () 
   await waitUntil(100_000, "both orders fail", () => proxy.log().split('"will retry"').length > 2);
   const script = `journalctl() { cat; }\n${shellScript("features/proxy/scripts/issuance-log.sh")}`;
   const log = execFileSync("sh", ["-c", script, "sh", "ingress"], { input: proxy.log(), encoding: "utf8" });
-  assert.match(issuanceError(log, names[0]), "could not resolve");
-  assert.match(issuanceError(log, names[1]), /dial tcp .*refused/);
+  assert.match(issuanceError(log, names[0]), "could not resolve", log);
+  assert.match(issuanceError(log, names[1]), /dial tcp .*refused/, log);
 });
 
 test("they renew their certificates", async () => {
