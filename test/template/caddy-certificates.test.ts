@@ -82,10 +82,12 @@ test("three proxies obtain six certificates each, although one starts late and a
 });
 
 test("a missing or wrong DNS record is reported with the CA's reason", async () => {
-  const { hosts, dns, start } = await openSite(0);
+  const { hosts, dns, start, untilIssued } = await openSite(1);
   const names = [`missing.${ZONE}`, `wrong.${ZONE}`];
   dns.publish([names[1]], [`${hosts[0]}0`]);
   const [proxy] = await Promise.all(hosts.map((host) => start(host)));
+  // While Caddy 2.6 stores a new account, a concurrent order can fail to read it, which would be the reported reason.
+  await untilIssued();
   await proxy.reload({}, routesOf(names));
   await waitUntil(100_000, "both orders fail", () => proxy.log().split('"will retry"').length > 2);
   const script = `journalctl() { cat; }\n${shellScript("features/proxy/scripts/issuance-log.sh")}`;
