@@ -16,6 +16,36 @@ interface AcmeOptions {
   readonly lifetimeS?: number;
 }
 
+/** Pebble 2.4 can deadlock if it creates an order while it serves an authorization, so it gets one request at a time. */
+function startRequestQueue(directory: string, host: string, apiFile: string) {
+  writeFileSync(
+    `${directory}/Caddyfile`,
+    `{
+  admin off
+  auto_https off
+  default_sni ${host}
+}
+https://:14000 {
+  bind ${host}
+  tls "${apiFile}" "${apiFile}"
+  reverse_proxy ${host}:14001 {
+    header_up Host ${host}:14000
+    transport http {
+      tls_trusted_ca_certs "${apiFile}"
+      versions 1.1
+      max_conns_per_host 1
+    }
+  }
+}
+`,
+  );
+  return startServer(
+    "/usr/bin/caddy",
+    ["run", "--adapter", "caddyfile", "--config", `${directory}/Caddyfile`],
+    { HOME: directory },
+  );
+}
+
 /** Runs Pebble. For each order it resolves the name three times, and all three addresses must answer the challenge. */
 export async function startAcmeServer(directory: string, options: AcmeOptions) {
   const { host, nameServer, httpPort, tlsPort, lifetimeS = 90 * 86_400 } = options;
@@ -23,7 +53,7 @@ export async function startAcmeServer(directory: string, options: AcmeOptions) {
   const rootFile = `${directory}/acme-root.pem`;
   writeFileSync(apiFile, await pemFor([host]));
   const pebble = {
-    listenAddress: `${host}:14000`,
+    listenAddress: `${host}:14001`,
     managementListenAddress: `${host}:15000`,
     certificate: apiFile,
     privateKey: apiFile,
@@ -40,24 +70,21 @@ export async function startAcmeServer(directory: string, options: AcmeOptions) {
       PEBBLE_AUTHZREUSE: "0",
     },
   );
-  const download = [
-    "-f",
-    "--noproxy",
-    "*",
-    "--cacert",
-    apiFile,
-    "-o",
-    rootFile,
-    `https://${host}:15000/roots/0`,
-  ];
+  const queue = startRequestQueue(directory, host, apiFile);
+  const url = `https://${host}:14000/dir`;
+  const download = ["-f", "--noproxy", "*", "--cacert", apiFile];
   await waitUntil(60_000, "the ACME server answers", () => {
     server.assertRunning();
-    return tryCommand("curl", download).status === 0;
+    queue.assertRunning();
+    return [[url], ["-o", rootFile, `https://${host}:15000/roots/0`]].every(
+      (args) => tryCommand("curl", [...download, ...args]).status === 0,
+    );
   });
   const count = (pattern: RegExp): number => server.log().match(pattern)?.length ?? 0;
   return {
     ...server,
-    url: `https://${host}:14000/dir`,
+    stop: async (): Promise<void> => void (await Promise.all([queue.stop(), server.stop()])),
+    url,
     intermediateUrl: `https://${host}:15000/intermediates/0`,
     /** What ACME clients must trust. */
     apiFile,
