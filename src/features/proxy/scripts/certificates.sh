@@ -75,21 +75,26 @@ await_peers() {
   done
   rm "$waiting"
   caddy reload --adapter caddyfile --config -
+  # The orders take their locks in the background. A reload that follows at once must find them.
+  sleep 1
 }
 
 # A reload cancels the orders that are under way, which fails a validation or wastes a certificate. Caddy also keeps the lock of an
 # order that has failed, so each host delays only one reload, until its order is 15 s old.
 await_orders() {
-  local lock marker created
+  local lock marker created has_waited=
   for lock in "$storage"/locks/issue_cert_*; do
     marker=$RUNTIME_DIRECTORY/awaited-${lock##*/}
     [ ! -e "$marker" ] || continue
     : >"$marker"
     created=$(stat -c %W "$lock" 2>/dev/null) || continue
     while [ -e "$lock" ] && (($(date +%s) < created + 15 && SECONDS < 15)); do
+      has_waited=yes
       sleep 0.2
     done
   done
+  # Further orders may have begun meanwhile.
+  [ -z "$has_waited" ] || await_orders
 }
 
 case $1 in
