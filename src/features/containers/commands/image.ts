@@ -87,10 +87,10 @@ function createPinner(session: Session, options: PinOptions, defaultPolicy: Pull
   const delivered = new Map<string, Promise<void>>();
   const localImages = new Map<string, ImageSearch>();
 
-  const findLocal = async (reference: string, kept: Image | undefined): Promise<LocalImage | undefined> => {
-    if (!localImages.has(reference))
-      localImages.set(reference, await findLocalImage(reference, kept?.id, session.signal));
-    return localImages.get(reference)?.found;
+  const findLocal = async (reference: string, kept: Image | undefined): Promise<ImageSearch> => {
+    const search = localImages.get(reference) ?? (await findLocalImage(reference, kept?.id, session.signal));
+    localImages.set(reference, search);
+    return search;
   };
 
   return async (local: LocalUnit): Promise<Partial<LocalUnit>> => {
@@ -107,7 +107,7 @@ function createPinner(session: Session, options: PinOptions, defaultPolicy: Pull
     const isRepair =
       isUpdating && isLocalImage(reference) && earlier?.hash === unit.hash && failsEverywhere(earlier);
     if (earlier?.hash === unit.hash && repinWith !== undefined && !isRepair) {
-      if (!isLocalImage(reference) || (await findLocal(reference, kept)))
+      if (!isLocalImage(reference) || (await findLocal(reference, kept)).found)
         tell(
           `Note: the image of ${unit.name} is not pinned. To pin it, use ${repinWith}; this restarts the unit if it is running.`,
         );
@@ -117,10 +117,9 @@ function createPinner(session: Session, options: PinOptions, defaultPolicy: Pull
     const resolve = async (): Promise<Image | undefined> => {
       if (!isLocalImage(reference))
         return pull(session, await withCredentials(local, options), reference, kept, warn);
-      const found = await findLocal(reference, kept);
-      const message = localImages.get(reference)?.warning;
-      if (message) warn({ at: unit.name, message });
-      const lack = `this host cannot provide it (${localImages.get(reference)?.lack})`;
+      const { found, warning, lack: answers } = await findLocal(reference, kept);
+      if (warning) warn({ at: unit.name, message: warning });
+      const lack = `this host cannot provide it (${answers})`;
       if (!found && !kept && runsOtherTag(earlier, reference) && !(await isOnMachines(session, local)))
         throw new FlotillaError("image-pull", `the cluster lacks ${reference}, and ${lack}`, {
           at: unit.name,
