@@ -5,9 +5,14 @@ import type { Machine, Rig } from "./rig.ts";
 
 // What the operator of machines with a profile does beyond the manual's examples.
 
-/** Whether the cluster knows the machine by this address. In a mesh, m1 has the first address, as from `init`. */
+export const MESH_SUBNET = "10.77.0.0/16";
+
+/** m1 has the first address, as from `init`. */
+export const meshAddressOf = (name: string): string => `10.77.0.${name.slice(1)}`;
+
+/** Whether the cluster knows the machine by this address. */
 export const hasAddress = ({ name, address }: Machine, known: string | undefined): boolean =>
-  known === address || known === `10.77.0.${name.slice(1)}`;
+  known === address || known === meshAddressOf(name);
 
 /** Adds the machines' login, public addresses, mesh and jump host to a cluster file. */
 function adaptClusterFile(rig: Rig, file: string): void {
@@ -22,7 +27,7 @@ function adaptClusterFile(rig: Rig, file: string): void {
     if (host !== machine.address) machine.public_address = host;
   }
   if (rig.profile.includes("mesh")) {
-    cluster.mesh = "10.77.0.0/16";
+    cluster.mesh = MESH_SUBNET;
     for (const [index, machine] of cluster.machine.entries()) {
       machine.public_address ??= machine.address;
       machine.address = `10.77.0.${index + 1}`;

@@ -3,6 +3,7 @@
 import type { ClusterStatus } from "../../../src/cli/commands/cluster.ts";
 import type { ReadyAnswer } from "../../../src/features/readiness/routes/contract.ts";
 import { sqlOn } from "../../e2e/fixtures/replica-set.ts";
+import { hasAddress } from "../rig/operator.ts";
 import type { Machine } from "../rig/rig.ts";
 import { askProxy, askReplica, lastTickMs, proxyHosts } from "./clients.ts";
 import { judgeDiagnosis } from "./diagnosis-reports.ts";
@@ -58,7 +59,7 @@ export async function forecast(site: Site) {
   );
   const answer: ReadyAnswer | undefined = stdout ? JSON.parse(stdout) : undefined;
   const target = answer?.machines[0]?.groups[0]?.to;
-  return { survives: code === 0, target: hosts.find(({ address }) => address === target?.address) };
+  return { survives: code === 0, target: hosts.find((host) => hasAddress(host, target?.address)) };
 }
 
 /** Waits until copied data have a recent backup. Otherwise a cluster that never copies could wait in every outage, and pass. */

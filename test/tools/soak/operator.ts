@@ -4,7 +4,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { commandLine, quote } from "../../../src/core/machine/ssh/shell.ts";
 import type { CommandResult } from "../rig/cluster.ts";
 import { checkout, makeRelease, ofVersion } from "../rig/release.ts";
-import type { Machine } from "../rig/rig.ts";
+import type { Machine, Rig } from "../rig/rig.ts";
 
 const COMMAND_TIMEOUT_MS = 400_000;
 const ERROR_LINES = 10;
@@ -23,7 +23,8 @@ export function installClient(prefix: string, tarball: string | undefined) {
 
 export type Operator = ReturnType<typeof createOperator>;
 
-export function createOperator(home: string, installed: string, note: (line: string) => void) {
+export function createOperator(rig: Rig, installed: string, note: (line: string) => void) {
+  const home = `${rig.directory}/operator`;
   mkdirSync(home, { recursive: true });
   const { PATH, CONTAINERS_STORAGE_CONF } = process.env;
   const options = { cwd: home, env: { PATH, CONTAINERS_STORAGE_CONF, HOME: home, NO_COLOR: "1" } };
@@ -34,7 +35,8 @@ export function createOperator(home: string, installed: string, note: (line: str
   const run = (args: readonly string[], interruptMs?: number) =>
     new Promise<CommandResult>((resolve, reject) => {
       const limits = { timeout: COMMAND_TIMEOUT_MS, killSignal: "SIGKILL" } as const;
-      const child = execFile(program, args, { ...options, ...limits }, (error, stdout, stderr) => {
+      const [file, ...words] = [...rig.workstation, program, ...args];
+      const child = execFile(file!, words, { ...options, ...limits }, (error, stdout, stderr) => {
         if (child.signalCode === "SIGKILL" || typeof error?.code === "string") reject(error);
         else resolve({ code: child.exitCode ?? 130, stdout, stderr });
       });

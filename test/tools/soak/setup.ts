@@ -41,6 +41,8 @@ export interface Setup {
   readonly isCompose?: boolean;
   /** Two more projects, which cannot share a machine with each other. */
   readonly hasNeighbours?: boolean;
+  /** The cluster uses the addresses of a mesh, and the clients the public ones. */
+  readonly hasMesh?: boolean;
 }
 
 const sqlite = (name: string, storage: Storage, traits: Partial<Setup> = {}): Setup => ({
@@ -107,7 +109,18 @@ const threeProjects: Setup = {
   hasNeighbours: true,
 };
 
-export const setups = [...templateSetups, ...sqliteSetups, twoSites, oneProject, threeProjects];
+const onMesh: Setup = {
+  name: "mesh",
+  engine: "redis",
+  storage: "btrfs",
+  data: "copied",
+  hasBackups: true,
+  isDeclared: true,
+  hasPool: true,
+  hasMesh: true,
+};
+
+export const setups = [...templateSetups, ...sqliteSetups, twoSites, oneProject, threeProjects, onMesh];
 
 export type Application = "web" | "shop";
 export const applicationsOf = ({ hasShop }: Setup): Application[] => (hasShop ? ["web", "shop"] : ["web"]);

@@ -5,6 +5,7 @@ import { postgresqlPackages, postgresqlPrograms } from "../../e2e/fixtures/postg
 import { detachLeftDevices } from "../../e2e/fixtures/volume-image.ts";
 import { type Release, releasesAsked } from "../rig/image.ts";
 import { installPackages } from "../rig/install.ts";
+import { MESH_SUBNET, meshAddressOf } from "../rig/operator.ts";
 import { hostPodman, openPodmanRig, useOwnPodmanStorage } from "../rig/podman.ts";
 import { type Machine, openRig, type Rig, type RigOptions } from "../rig/rig.ts";
 import { type Alerts, receiveAlerts } from "./alerts.ts";
@@ -126,12 +127,13 @@ export async function openSite(setup: Setup, options: SiteOptions): Promise<Site
       ...packages,
     ],
     say,
+    ...(setup.hasMesh && { profile: ["mesh"] }),
     ...special,
   });
   const hosts = rig.machines.filter(({ kernel }) => !hasOwnKernels || kernel === "own");
   await installPrograms(hosts, setup);
   if (setup.isCompose) useOwnPodmanStorage(rig);
-  const operator = createOperator(`${rig.directory}/operator`, options.installed, note);
+  const operator = createOperator(rig, options.installed, note);
   const ttlS = Math.max(options.ttlS ?? standardLease.ttlMs / 1000, hasOwnKernels ? OWN_KERNEL_TTL_S : 0);
   const alerts = await receiveAlerts(rig.hostAddress, note);
   operator.write("cluster.toml", ...clusterFile(rig, setup, ttlS), "[webhook]", `url = "${alerts.url}"`);
@@ -170,17 +172,23 @@ export async function closeSite({ rig, database, traffic, alerts }: Site) {
   await rig.down();
 }
 
-const clusterFile = ({ machines, keyFile }: Rig, { hasPool, hasNeighbours }: Setup, ttlS: number) => [
+const clusterFile = (
+  { machines, keyFile }: Rig,
+  { hasPool, hasNeighbours, hasMesh }: Setup,
+  ttlS: number,
+) => [
   'name = "soak"',
   'pool_interval = "10s"',
   'transfer_rate = "1000Mbit"',
   ...(hasPool ? [hasNeighbours ? SMALL_POOL_SETTING : POOL_SETTING] : []),
+  ...(hasMesh ? [`mesh = "${MESH_SUBNET}"`] : []),
   `ssh.identity = "${keyFile}"`,
   formatLease({ ...standardLease, ttlMs: ttlS * 1000 }).trimEnd(),
   ...machines.flatMap(({ name, address, kernel }) => [
     "[[machine]]",
     `name = "${name}"`,
-    `address = "${address}"`,
+    `address = "${hasMesh ? meshAddressOf(name) : address}"`,
+    ...(hasMesh ? [`public_address = "${address}"`] : []),
     `member = ${kernel === "host"}`,
     `metadata.kernel = "${kernel}"`,
   ]),

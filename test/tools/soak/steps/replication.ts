@@ -1,6 +1,7 @@
 // Faults that only a replica set has.
 import { setTimeout as sleep } from "node:timers/promises";
 import { signalReceiver, sqlOn } from "../../../e2e/fixtures/replica-set.ts";
+import { hasAddress } from "../../rig/operator.ts";
 import type { Machine } from "../../rig/rig.ts";
 import { awaitStandbys, judge } from "../judge.ts";
 import { persisting } from "../persisting.ts";
@@ -42,7 +43,7 @@ const untilRuns = (machine: Machine, pattern: string) =>
 export async function leaderOf({ operator, rig }: Site) {
   const { stdout } = await operator.ask("member", "list", "--json");
   const leader = JSON.parse(stdout).find(({ role }) => role === "leader");
-  return rig.machines.find(({ address }) => leader.address.startsWith(`${address}:`))!;
+  return rig.machines.find((machine) => hasAddress(machine, leader.address.replace(/:\d+$/, "")))!;
 }
 
 export const step = (name: string, play: (turn: Turn, primary: Machine) => Promise<unknown>): Step => ({
