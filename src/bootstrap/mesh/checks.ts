@@ -18,8 +18,8 @@ export interface MeshSite extends Site, MeshNode {
   readonly firewall: Firewall;
 }
 
-/** WireGuard repeats a lost handshake after 5 s. */
-const HANDSHAKE_LIMIT_S = 12;
+/** WireGuard repeats a lost handshake after 5 s, and acknowledges a packet that has drawn no answer after 10 s. */
+const SESSION_LIMIT_S = 13;
 
 const SMALL_DATAGRAM = "<small>";
 /** With its headers, it fills a packet of 1500 bytes. */
@@ -144,7 +144,7 @@ export async function checkSessions(run: Run, sites: readonly MeshSite[]): Promi
   const results = await forEachMachine(run, sites, async (to) => {
     const others = sites.filter((site) => site !== to);
     const keys = others.map(({ publicKey }) => publicKey);
-    const waiting = runMeshScript(to.connection, "await", `${HANDSHAKE_LIMIT_S}`, ...keys);
+    const waiting = runMeshScript(to.connection, "await", `${SESSION_LIMIT_S}`, ...keys);
     const silent = await orWarn(run, to, "the mesh's sessions were not tested", waiting);
     if (silent === undefined) {
       return undefined;
@@ -152,7 +152,7 @@ export async function checkSessions(run: Run, sites: readonly MeshSite[]): Promi
 
     return others
       .filter(({ publicKey }) => silent.includes(publicKey))
-      .map((from) => blockedPath(run, from, to, "no handshake"));
+      .map((from) => blockedPath(run, from, to, "no session"));
   });
 
   const isFatal = ({ from, to }: Blocked): boolean =>

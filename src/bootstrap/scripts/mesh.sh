@@ -86,18 +86,35 @@ activate() {
   exit 1
 }
 
-# await SECONDS KEY...: waits for a session with each of these peers, and prints the keys of those that have none.
+has_line() { printf '%s\n' "$1" | grep -qxF "$2"; }
+
+# Sends a datagram to the discard port of each peer with one of these keys, one on each line. The peer answers with ICMP, or, if its
+# firewall drops the datagram, with a keepalive after 10 s. A datagram that cannot be sent leaves the peer silent, which is reported.
+provoke() {
+  wg show "$interface" allowed-ips | while read -r peer address; do
+    ! has_line "$1" "$peer" || bash -c 'echo >"/dev/udp/$0/9"' "${address%/*}" 2>/dev/null || true
+  done
+}
+
+# await SECONDS KEY...: waits for a session with each of these peers, and prints the keys of those that have none. A handshake stays
+# valid for 180 s after a link has failed, so something must also arrive from the peer during the wait.
 await() {
   deadline=$(($(date +%s) + $1))
   shift
+  transfer_before=$(wg show "$interface" transfer)
+
   while :; do
-    # A session expires after 180 s, and the keepalives renew it before that.
     handshakes=$(wg show "$interface" latest-handshakes)
+    transfer=$(wg show "$interface" transfer)
     current=$(echo "$handshakes" | awk -v now="$(date +%s)" 'now - $2 <= 180 { print $1 }')
-    silent=$(for peer; do echo "$current" | grep -qxF "$peer" || echo "$peer"; done)
+    heard=$(printf '%s\n' "$transfer_before" "$transfer" | awk '$1 in bytes && $2 != bytes[$1] { print $1 } { bytes[$1] = $2 }')
+    silent=$(for peer; do { has_line "$current" "$peer" && has_line "$heard" "$peer"; } || echo "$peer"; done)
     if [ -z "$silent" ] || [ "$(date +%s)" -ge "$deadline" ]; then break; fi
+
+    provoke "$silent"
     sleep 0.3
   done
+
   echo "$silent"
 }
 

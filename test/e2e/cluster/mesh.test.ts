@@ -169,6 +169,16 @@ test("a rotation of the keys and blackouts of 5 s stop nothing", async () => {
   await bootstrap("", { expect: "^unchanged" });
 });
 
+test("a link that has just failed prevents a rotation", async () => {
+  m2.shun(m3);
+  m3.shun(m2);
+  await bootstrap("--rotate mesh-keys --dry-run", { status: "1", expect: "not rotated, because a session" });
+
+  m2.heal();
+  m3.heal();
+  await untilReady(3);
+});
+
 test("after a power cut the mesh is up before sshd and flotillad, and bootstrap keeps the absent peer", async () => {
   await m2.vanish();
   await bootstrap("--rotate mesh-keys --ssh-timeout 3", {
