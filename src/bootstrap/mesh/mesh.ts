@@ -139,12 +139,13 @@ export async function prepareMesh(
   return joined.map((site) => ({ ...site, isMeshPending: !isUp(site) }));
 }
 
-/** Undefined: no member has a leader. */
+/** Returns undefined if no member has a leader, or none answers. */
 async function askCluster(
   run: Run,
   sites: readonly Site[],
   credentials: ClusterCredentials,
 ): Promise<Enrolled | undefined> {
+  const errors = new Map<string, unknown>();
   for (const { machine } of sites.filter(({ machine, survey }) => machine.isMember && survey.isActive)) {
     const client = clientOf(run, credentials, machine);
     try {
@@ -165,9 +166,16 @@ async function askCluster(
           leftBehind: leftBehind.map(({ address }) => address),
         };
       }
-    } catch {
+    } catch (error) {
       run.signal.throwIfAborted();
+      errors.set(machine.name, error);
     }
+  }
+
+  for (const [name, error] of errors) {
+    run.report.warn(name, {
+      message: `cannot ask which machines the cluster has, so the mesh keeps all its peers: ${describeError(error)}`,
+    });
   }
 
   return undefined;
