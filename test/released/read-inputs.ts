@@ -5,7 +5,8 @@ import { json } from "node:stream/consumers";
 import { readClusterFile } from "../../src/bootstrap/cluster-file.ts";
 import { parseDescription } from "../../src/bootstrap/init/description.ts";
 import { draftMachines, formatClusterFile } from "../../src/bootstrap/init/draft.ts";
-import { readTree, readUnits } from "../../src/features/apply/commands/directory.ts";
+import { readTree } from "../../src/features/apply/commands/directory.ts";
+import { readUnits } from "../../src/features/apply/commands/directory-units.ts";
 import { parseSets, renderArgument } from "../../src/template/settings.ts";
 import { describeError, FlotillaError } from "../../src/util/error.ts";
 

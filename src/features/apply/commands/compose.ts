@@ -21,7 +21,8 @@ import type { Warning } from "../../containers/decisions/compose/warnings.ts";
 import { projectOf } from "../../containers/options/compose.ts";
 import { isQuadlet, serviceOf } from "../../containers/options.ts";
 import type { PullPolicy } from "../../containers/state.ts";
-import { createBoundary, readTree, type SourceUnit, type Tree } from "./directory.ts";
+import { createBoundary, readTree, type Tree } from "./directory.ts";
+import type { SourceUnit } from "./directory-units.ts";
 import type { DirectorySettings } from "./settings.ts";
 import type { ReadRequest } from "./sources.ts";
 

@@ -1,6 +1,6 @@
 // Compares the units of a directory with those of the cluster, and says what `flotillactl apply` must submit, start or
-// remove. It changes nothing, so `diff` and --dry-run show the same plan. directory.ts reads the units, describe.ts
-// prints the plan, and execute.ts carries it out.
+// remove. It changes nothing, so `diff` and --dry-run show the same plan. directory-units.ts reads the units,
+// describe.ts prints the plan, and execute.ts carries it out.
 
 import { countReplicas, type ReplicaSet } from "../../../api/contract/health.ts";
 import type { DesiredState, UnitView } from "../../../api/contract/unit.ts";
@@ -16,7 +16,7 @@ import { isPart, ownedBy } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { projectOf } from "../../containers/options/compose.ts";
 import type { CheckAnswer } from "../routes/hooks.ts";
-import type { SourceUnit } from "./directory.ts";
+import type { SourceUnit } from "./directory-units.ts";
 import { isFallback, replacesFallback } from "./fallback-proxy.ts";
 import type { DirectorySettings, StatedUnits } from "./settings.ts";
 import {

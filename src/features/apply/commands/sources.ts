@@ -11,7 +11,8 @@ import { matchesUnit } from "../../../cli/units/selection.ts";
 import { composeFileNames } from "../../containers/options/compose.ts";
 import { isContainer } from "../../containers/options.ts";
 import type { ComposeTree } from "./compose.ts";
-import { readTree, readUnits, type SourceUnit, type Tree } from "./directory.ts";
+import { readTree, type Tree } from "./directory.ts";
+import { readUnits, type SourceUnit } from "./directory-units.ts";
 import type { DirectorySettings } from "./settings.ts";
 
 /** The options of `apply` and `diff` that control how the directory is read. */

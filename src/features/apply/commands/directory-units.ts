@@ -1,0 +1,253 @@
+// Not every unit that `flotillactl apply` submits has a file of its own. `readUnits` derives the units from the files
+// that directory.ts has found: it renders templates, converts Quadlet files and adds instances. plan.ts compares the
+// result with the cluster.
+
+import { basename, dirname, join } from "node:path";
+import type { Client } from "../../../api/client/client.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
+import {
+  parseUnitArgument,
+  renderUnitArgument,
+  type UnitArgument,
+} from "../../../cli/arguments/unit-args.ts";
+import {
+  isEarlierRendering,
+  withEarlierMembership,
+  withStamp,
+} from "../../../cli/units/earlier-rendering.ts";
+import { type LocalUnit, readDropIns, readLocalUnit } from "../../../cli/units/local-unit.ts";
+import type { Warning } from "../../../cli/units/resolve.ts";
+import { isGlob } from "../../../cli/units/selection.ts";
+import { parseUnitName } from "../../../core/unit/name.ts";
+import { isJinjaFile, isTemplateFile } from "../../../template/file-name.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { isQuadlet } from "../../containers/options.ts";
+import { instancesOf } from "../../datasets/options/replica-set.ts";
+import { declaresReplicaSet } from "../../replica-sets/commands/replica-set.ts";
+import { givenTwice, locate, settingsName, type Tree } from "./directory.ts";
+import { isFallback, rivalOf } from "./fallback-proxy.ts";
+import type { DirectorySettings, RenderedSource } from "./settings.ts";
+
+/** A unit of a directory, with its drop-ins and files. */
+export interface SourceUnit extends LocalUnit {
+  /** An instance that the directory does not list. It is updated with its template, and keeps its desired state. */
+  readonly isFollower: boolean;
+}
+
+/**
+ * The units that a directory holds or names. `known` are those of the cluster. `outdated` names the units that keep the
+ * rendering of an earlier release.
+ * @throws FlotillaError forevery mistake in a file, `unit-given-twice`, `unit-not-found`, `drop-in-alone`
+ */
+export async function readUnits(
+  client: Client,
+  tree: Tree,
+  settings: DirectorySettings,
+  known: readonly UnitView[],
+  isRerendering: boolean,
+): Promise<{
+  readonly units: readonly SourceUnit[];
+  readonly outdated: readonly string[];
+  readonly warnings: readonly Warning[];
+}> {
+  const warnings: Warning[] = [...settings.warnings];
+  const files = tree.units.map(parseUnitArgument);
+  const [renderings, generated] = await Promise.all([
+    renderAll(tree, settings.rendered, warnings),
+    generate(
+      client,
+      tree,
+      files.filter(({ name }) => isQuadlet(name)),
+      warnings,
+    ),
+  ]);
+  const hasNamesake = (unit: UnitArgument): boolean =>
+    [...files, ...renderings, ...generated].some(
+      ({ name, rendered }) => name === unit.name && !isFallback(rendered),
+    );
+  const rendered = renderings.filter((unit) => !(isFallback(unit.rendered) && hasNamesake(unit)));
+  const own = [...files.filter(({ name }) => !isQuadlet(name)), ...rendered, ...generated];
+  const byName = new Map<string, UnitArgument>();
+  for (const unit of own) {
+    const other = byName.get(unit.name);
+    if (other) throw givenTwice(unit.name, other.path, unit.path);
+    byName.set(unit.name, unit);
+  }
+  const units = new Map(known.map((unit) => [unit.name, unit]));
+  for (const unit of rendered.filter(({ isOwnTemplate }) => isOwnTemplate))
+    byName.set(unit.name, { ...unit, rendered: withStamp(unit, units.get(unit.name)?.text) });
+  const outdated: string[] = [];
+  for (const unit of isRerendering ? [] : rendered) {
+    const text = units.get(unit.name)?.text;
+    if (!text || !(await isEarlierRendering(unit, unit.rendered ?? "", text))) continue;
+    byName.set(unit.name, { ...unit, rendered: text });
+    outdated.push(unit.name);
+  }
+  for (const instance of namedInstances(settings, byName)) byName.set(instance.name, instance);
+  for (const template of [...byName.values()].filter(({ name }) => name.endsWith("@.service")))
+    if (declaresReplicaSet(template.name, template.rendered ?? (await tree.read(template.path))))
+      for (const name of instancesOf(template.name))
+        byName.set(name, byName.get(name) ?? instanceOf(name, template));
+  const followers = followersAmong(known, byName);
+  refuseLoneDropIns(tree, [...byName.values()]);
+  const all = await Promise.all([
+    ...[...byName.values()].map((unit) => read(tree, unit, false, units)),
+    ...followers.map((unit) => read(tree, unit, true, units)),
+  ]);
+  const keep = (local: SourceUnit): SourceUnit => {
+    const { name } = local.unit;
+    return withEarlierMembership(local, units.get(parseUnitName(name).template ?? name));
+  };
+  const applied = withoutNeedlessFallback(all, known, warnings);
+  return { units: isRerendering ? applied : applied.map(keep), outdated, warnings };
+}
+
+function withoutNeedlessFallback(
+  all: readonly SourceUnit[],
+  known: readonly UnitView[],
+  warnings: Warning[],
+): SourceUnit[] {
+  const local = all.map(({ unit }) => unit);
+  return all.filter(({ unit }) => {
+    const rival = rivalOf(unit, local, known);
+    if (rival)
+      warnings.push({
+        at: settingsName,
+        message: `the fallback proxy is not applied, because ${rival.name} takes its place or its ports; remove its entry, or its parameter fallback`,
+      });
+    return !rival;
+  });
+}
+
+/** The directory determines the instances of a template only if it lists at least one. */
+function followersAmong(
+  known: readonly UnitView[],
+  byName: ReadonlyMap<string, UnitArgument>,
+): UnitArgument[] {
+  const counted = new Set([...byName.values()].map(({ template }) => template?.name));
+  return known.flatMap(({ name, isDestroyed }) => {
+    const template = byName.get(parseUnitArgument(name).template?.name ?? "");
+    if (!template || isDestroyed || counted.has(template.name)) return [];
+    return [instanceOf(name, template)];
+  });
+}
+
+/** An instance is read from its template. */
+async function read(
+  tree: Tree,
+  unit: UnitArgument,
+  isFollower: boolean,
+  known: ReadonlyMap<string, UnitView>,
+): Promise<SourceUnit> {
+  const ownerOf = (secrets: readonly string[]) =>
+    [unit.name, unit.template?.name ?? ""].find((name) => {
+      const files = known.get(name)?.files ?? [];
+      return secrets.every((secret) => files.some((file) => file.isSecret && file.name === secret));
+    });
+  const text = unit.rendered ?? (await tree.read(unit.path));
+  const source = text === undefined ? (unit.template?.path ?? unit.path) : unit.path;
+  const contents = text ?? (await tree.read(source)) ?? "";
+  const local = await readLocalUnit(unit, { text: contents, source }, ownerOf, tree.read, tree.expectInside);
+  return { ...local, isFollower };
+}
+
+/** Each .njk file is rendered once, unless flotilla.toml has entries for it. A .j2 file needs an entry: it may serve another tool. */
+async function renderAll(
+  tree: Tree,
+  sources: readonly RenderedSource[],
+  warnings: Warning[],
+): Promise<UnitArgument[]> {
+  const { directory } = tree;
+  const pathOf = (name: string) =>
+    [join(directory, name), join(directory, `${name}.njk`)].find((path) => tree.templates.includes(path));
+  const named = new Set(sources.map(({ template }) => pathOf(template)));
+  const plain = tree.templates.filter((path) => !named.has(path));
+  const all = [
+    ...plain.map((path) => ({ template: path, path, set: {}, values: [], at: path })),
+    ...sources.map((source) => ({ ...source, path: pathOf(source.template) })),
+  ];
+  return Promise.all(
+    all.map(async ({ template, path, set, values, at }) => {
+      const warn = (message: string): void => void warnings.push({ at, message });
+      const argument =
+        path ?? (await locate(tree, isTemplateFile(template) ? template : `${template}.njk`, warn));
+      const ownValues = await Promise.all(values.map((file) => locate(tree, file, warn)));
+      const unit = await renderUnitArgument(argument, set, ownValues, warn).catch((error) => {
+        const isOfSettings =
+          error instanceof FlotillaError && /^template-(parameter|not-found)/.test(error.code);
+        throw isOfSettings ? placedAt(error, at) : error;
+      });
+      // Attached files are relative to a template in the directory, or else to the directory itself.
+      return {
+        ...unit,
+        path: join(path || isJinjaFile(argument) ? dirname(argument) : directory, unit.name),
+      };
+    }),
+  );
+}
+
+const placedAt = (error: FlotillaError, at: string): FlotillaError =>
+  new FlotillaError(error.code, error.message, {
+    at,
+    cause: error.cause,
+    ...(error.hint === undefined ? {} : { hint: error.hint }),
+  });
+
+/** Quadlet files per request. The limit is 64, including the files that they refer to. */
+const QUADLETS_MAX = 16;
+
+async function generate(
+  client: Client,
+  tree: Tree,
+  quadlets: readonly UnitArgument[],
+  warnings: Warning[],
+): Promise<UnitArgument[]> {
+  if (quadlets.length === 0) return [];
+  // Refuses drop-ins from outside the directory before the generator receives them.
+  for (const { path } of quadlets) await readDropIns(`${path}.d`, tree.read);
+  const { generateQuadletArguments } = await import("../../containers/commands/quadlet.ts");
+  const services = new Map<string, UnitArgument>();
+  for (let start = 0; start < quadlets.length; start += QUADLETS_MAX)
+    for (const service of await generateQuadletArguments(
+      client,
+      quadlets.slice(start, start + QUADLETS_MAX),
+      (one) => warnings.push(one),
+    ))
+      services.set(service.name, service);
+  return [...services.values()];
+}
+
+/** Instances that flotilla.toml names, and that have no file of their own. */
+function namedInstances(
+  { states }: DirectorySettings,
+  known: ReadonlyMap<string, UnitArgument>,
+): UnitArgument[] {
+  return states.flatMap(({ pattern, at }) => {
+    if (isGlob(pattern)) return [];
+    const { name, template: named } = parseUnitArgument(pattern);
+    if (known.has(name)) return [];
+    const template = known.get(named?.name ?? "");
+    if (template) return [instanceOf(name, template)];
+    const missing = named ? `neither ${name} nor ${named.name}` : `no ${name}`;
+    throw new FlotillaError("unit-not-found", `the directory contains ${missing}`, { at });
+  });
+}
+
+const instanceOf = (name: string, template: UnitArgument): UnitArgument => ({
+  name,
+  path: join(dirname(template.path), name),
+  template: { name: template.name, path: template.path },
+  ...(template.rendered === undefined ? {} : { rendered: template.rendered }),
+});
+
+function refuseLoneDropIns({ dropIns, units: files }: Tree, units: readonly UnitArgument[]): void {
+  const places = new Set([...files, ...units.map(({ path }) => path)]);
+  for (const directory of dropIns) {
+    const owner = directory.replace(/\.d$/, "");
+    if (places.has(owner) || places.has(parseUnitArgument(owner).template?.path ?? "")) continue;
+    throw new FlotillaError("drop-in-alone", `these drop-ins have no unit file ${basename(owner)}`, {
+      at: directory,
+      hint: "put the drop-in directory next to its unit file",
+    });
+  }
+}
