@@ -8,7 +8,7 @@ import type { MachineRecord } from "../cluster/state.ts";
 import { hooksOf } from "../feature.ts";
 import { needrestartFile } from "../lease/machine-files.ts";
 import { closureOf, groupFilter } from "../schedule/catalog.ts";
-import { collisionsOf } from "../schedule/constraint.ts";
+import { collisionsOf } from "../schedule/collisions.ts";
 import { implicitInstances, implicitInstancesOf } from "../schedule/implicit-instances.ts";
 import { updateStandby } from "../schedule/schedule.ts";
 import type { View } from "../schedule/view.ts";

@@ -3,7 +3,7 @@
 // which users see. It works in small batches, so that lease renewals are not delayed.
 
 import { describeError } from "../../util/error.ts";
-import type { Refusal } from "../schedule/constraint.ts";
+import type { Refusal } from "../schedule/refusal.ts";
 import { choosePlacement } from "../schedule/schedule.ts";
 import { isWanted } from "../schedule/wanted.ts";
 import type { LeaderContext } from "./context.ts";

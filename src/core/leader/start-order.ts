@@ -7,7 +7,7 @@ import { isRunning } from "../reconcile/plan.ts";
 import { openRequest } from "../reconcile/requests.ts";
 import { wantedOn } from "../reconcile/wanted.ts";
 import { closureOf } from "../schedule/catalog.ts";
-import { isGlobalLoadedOn } from "../schedule/constraint.ts";
+import { isGlobalLoadedOn } from "../schedule/fleet-rules.ts";
 import { anyFeature, firstAnswer } from "../schedule/hooks.ts";
 import type { View } from "../schedule/view.ts";
 import { stopsBefore } from "../schedule/wanted.ts";

@@ -11,7 +11,7 @@ import type { HealthFacts } from "../unit/status.ts";
 import type { Unit } from "../unit/unit.ts";
 import type { NamedPort } from "../unit/values.ts";
 import type { Catalog } from "./catalog.ts";
-import type { Refusal, Refuse } from "./constraint.ts";
+import type { Refusal, Refuse } from "./refusal.ts";
 import type { View } from "./view.ts";
 
 /**

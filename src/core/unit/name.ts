@@ -226,3 +226,5 @@ function lastOfPrefix({ prefix }: UnitName): string {
 function stemOf(unit: UnitName): string {
   return unit.name.slice(0, unit.name.lastIndexOf("."));
 }
+
+export const templateOf = (name: string): string | undefined => parseUnitName(name).template;

@@ -1,8 +1,8 @@
 // Two services cannot normally use the same port on one machine. They can if each listens on an address of its own.
 // This file works out on which addresses a unit listens, and tells the scheduler when a port can be shared.
 
-import type { Refuse } from "../../core/schedule/constraint.ts";
 import type { DecisionHooks } from "../../core/schedule/hooks.ts";
+import type { Refuse } from "../../core/schedule/refusal.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { overlap, portClaim } from "../../core/unit/claim.ts";
 import { contextOf, valuesOf } from "../../core/unit/parse-context.ts";

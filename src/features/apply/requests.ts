@@ -16,7 +16,7 @@ import {
   withSidekicks,
 } from "../../core/leader/requests/requests.ts";
 import { refuseParts, type Submitted, submitUnits } from "../../core/leader/requests/submit.ts";
-import { reasonToLeave } from "../../core/schedule/constraint.ts";
+import { reasonToLeave } from "../../core/schedule/eviction.ts";
 import { createView, type View } from "../../core/schedule/view.ts";
 import { orphans } from "../../core/schedule/wanted.ts";
 import { isLiveChange } from "../../core/unit/live-change.ts";

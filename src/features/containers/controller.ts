@@ -8,7 +8,7 @@ import type { Controller, ControllerHooks } from "../../core/leader/hooks.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { createQueue } from "../../core/leader/queue.ts";
 import type { MachineLink } from "../../core/machine/link.ts";
-import { isGlobalLoadedOn } from "../../core/schedule/constraint.ts";
+import { isGlobalLoadedOn } from "../../core/schedule/fleet-rules.ts";
 import { definitionOn, type View } from "../../core/schedule/view.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { describeError } from "../../util/error.ts";

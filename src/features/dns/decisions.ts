@@ -12,7 +12,7 @@ import type { ClusterState, MachineRecord } from "../../core/cluster/state.ts";
 import { servingStatusOn } from "../../core/leader/decisions/status.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { defaultLease } from "../../core/lease/bound.ts";
-import { admits } from "../../core/schedule/constraint.ts";
+import { admits } from "../../core/schedule/fleet-rules.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { parseUnit, type Unit } from "../../core/unit/unit.ts";
 import type { NamedPort } from "../../core/unit/values.ts";

@@ -9,12 +9,13 @@ import { isUnobserved, type Situation } from "../../core/leader/decisions/situat
 import { type Checks, statusOn } from "../../core/leader/decisions/status.ts";
 import type { Verdict } from "../../core/leader/queue.ts";
 import type { MemberHealth } from "../../core/raft/consensus.ts";
-import { isGlobalLoadedOn, templateOf } from "../../core/schedule/constraint.ts";
 import { draftOf, type InPieces } from "../../core/schedule/draft.ts";
+import { isGlobalLoadedOn } from "../../core/schedule/fleet-rules.ts";
 import type { DecisionHooks } from "../../core/schedule/hooks.ts";
 import { planMove } from "../../core/schedule/move.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { movingTo } from "../../core/schedule/wanted.ts";
+import { templateOf } from "../../core/unit/name.ts";
 import { describeStatus } from "../../core/unit/status.ts";
 import { isPart } from "../../core/unit/unit.ts";
 import { describeError } from "../../util/error.ts";

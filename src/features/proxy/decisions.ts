@@ -7,7 +7,7 @@ import type { MachineRecord } from "../../core/cluster/state.ts";
 import type { Situation } from "../../core/leader/decisions/situation.ts";
 import { type Checks, servingStatusOn, statusOn } from "../../core/leader/decisions/status.ts";
 import { isRunning } from "../../core/reconcile/plan.ts";
-import { isGlobalLoadedOn, refuseGlobal } from "../../core/schedule/constraint.ts";
+import { isGlobalLoadedOn, refuseGlobal } from "../../core/schedule/fleet-rules.ts";
 import { firstAnswer } from "../../core/schedule/hooks.ts";
 import { definitionOn, type View } from "../../core/schedule/view.ts";
 import type { FlotillaOptions } from "../../core/unit/flotilla.ts";

@@ -9,7 +9,7 @@ import { resultOf } from "../../core/leader/propose.ts";
 import { createQueue, type LeaderComponent } from "../../core/leader/queue.ts";
 import { restartCommand } from "../../core/leader/requests/requests.ts";
 import { submitUnits } from "../../core/leader/requests/submit.ts";
-import { isGlobalLoadedOn } from "../../core/schedule/constraint.ts";
+import { isGlobalLoadedOn } from "../../core/schedule/fleet-rules.ts";
 import { destroyCommand, orphans } from "../../core/schedule/wanted.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import {

@@ -25,7 +25,7 @@ import {
 import { type Submitted, submitUnits, warningsFor } from "../../core/leader/requests/submit.ts";
 import { awaitedBy } from "../../core/leader/start-order.ts";
 import { isRunning } from "../../core/reconcile/plan.ts";
-import { isGlobalLoadedOn } from "../../core/schedule/constraint.ts";
+import { isGlobalLoadedOn } from "../../core/schedule/fleet-rules.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { ownedBy, type Unit } from "../../core/unit/unit.ts";

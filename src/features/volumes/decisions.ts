@@ -5,9 +5,9 @@
 import { supports } from "../../core/format.ts";
 import type { Verdict } from "../../core/leader/queue.ts";
 import { closureOf } from "../../core/schedule/catalog.ts";
-import type { Refusal, Refuse } from "../../core/schedule/constraint.ts";
 import { localData } from "../../core/schedule/exclusive.ts";
 import type { DecisionHooks } from "../../core/schedule/hooks.ts";
+import type { Refusal, Refuse } from "../../core/schedule/refusal.ts";
 import { placementRefusals, schedule } from "../../core/schedule/schedule.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { isBind } from "../../core/unit/mount.ts";

@@ -8,14 +8,10 @@ import type { Desired, Enrolment, MachineRecord } from "../../cluster/state.ts";
 import { hooksOf } from "../../feature.ts";
 import { filesToVerify, overridingPath } from "../../machine/systemd/verify.ts";
 import { isRunning } from "../../reconcile/plan.ts";
-import {
-  admits,
-  collisionsOf,
-  type Growth,
-  type MachineCollision,
-  refusals,
-  refuseGrowth,
-} from "../../schedule/constraint.ts";
+import { type Growth, refuseGrowth } from "../../schedule/capacity.ts";
+import { collisionsOf, type MachineCollision } from "../../schedule/collisions.ts";
+import { refusals } from "../../schedule/constraint.ts";
+import { admits } from "../../schedule/fleet-rules.ts";
 import type { View } from "../../schedule/view.ts";
 import { isWanted } from "../../schedule/wanted.ts";
 import { wholeText } from "../../unit/attachment.ts";

@@ -5,7 +5,7 @@ import type { Command } from "../../../core/cluster/command.ts";
 import { isUnobserved, type Situation } from "../../../core/leader/decisions/situation.ts";
 import { statusOn } from "../../../core/leader/decisions/status.ts";
 import { closureOf } from "../../../core/schedule/catalog.ts";
-import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
+import { isGlobalLoadedOn } from "../../../core/schedule/fleet-rules.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isPart } from "../../../core/unit/unit.ts";
 import { type AdmittedApply, type Apply, claimedName } from "../state.ts";

@@ -3,7 +3,7 @@
 // a copy from another machine.
 
 import type { Definition, MachineRecord } from "../../../core/cluster/state.ts";
-import { admits } from "../../../core/schedule/constraint.ts";
+import { admits } from "../../../core/schedule/fleet-rules.ts";
 import { firstAnswer } from "../../../core/schedule/hooks.ts";
 import { definitionOn, parseDefinition, type View } from "../../../core/schedule/view.ts";
 import { wholeText } from "../../../core/unit/attachment.ts";

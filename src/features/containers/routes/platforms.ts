@@ -2,7 +2,7 @@ import { z } from "zod";
 import { route } from "../../../api/server/route.ts";
 import { givenName } from "../../../core/cluster/machine-names.ts";
 import { untilObserved } from "../../../core/leader/first-observation.ts";
-import { admits } from "../../../core/schedule/constraint.ts";
+import { admits } from "../../../core/schedule/fleet-rules.ts";
 
 export const platformsRoute = route("POST /v1/platforms", "operate", {
   summary:

@@ -3,7 +3,7 @@
 
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
-import { unmatchedMetadata } from "../../../core/schedule/constraint.ts";
+import { unmatchedMetadata } from "../../../core/schedule/fleet-rules.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { sleep } from "../../../util/clock.ts";
 

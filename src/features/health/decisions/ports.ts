@@ -3,7 +3,7 @@
 // series of checks into the unit's health (`portHealth`). ../controller/ports.ts makes the checks.
 
 import type { ClusterState } from "../../../core/cluster/state.ts";
-import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
+import { isGlobalLoadedOn } from "../../../core/schedule/fleet-rules.ts";
 import { definitionOn, type View } from "../../../core/schedule/view.ts";
 import { isPart, type Unit } from "../../../core/unit/unit.ts";
 import { isUpstreamOf, portFor } from "../../proxy/options.ts";

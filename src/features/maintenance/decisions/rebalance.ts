@@ -4,12 +4,13 @@
 
 import { callByAddress } from "../../../core/cluster/machine-names.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
-import { refusals, templateOf } from "../../../core/schedule/constraint.ts";
+import { refusals } from "../../../core/schedule/constraint.ts";
 import { draftOf, type InPieces } from "../../../core/schedule/draft.ts";
 import { placementsByMachine } from "../../../core/schedule/move.ts";
 import { machinesOfRivals, spreadsByDefault } from "../../../core/schedule/schedule.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isWanted } from "../../../core/schedule/wanted.ts";
+import { templateOf } from "../../../core/unit/name.ts";
 
 /** One move of a whole group that makes the cluster more even. */
 export interface Relocation {

@@ -4,7 +4,7 @@ import { isIP, isIPv6 } from "node:net";
 import type { Client } from "../../../api/client/client.ts";
 import type { MachineView } from "../../../api/contract/machine.ts";
 import { loadRoles } from "../../../core/feature.ts";
-import { unmatchedMetadata } from "../../../core/schedule/constraint.ts";
+import { unmatchedMetadata } from "../../../core/schedule/fleet-rules.ts";
 import { parseUnit, type Unit } from "../../../core/unit/unit.ts";
 import { describeError } from "../../../util/error.ts";
 import { isPublicAddress } from "../../../util/networks.ts";

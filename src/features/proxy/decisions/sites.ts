@@ -2,7 +2,7 @@
 
 import { isIP } from "node:net";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
-import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
+import { isGlobalLoadedOn } from "../../../core/schedule/fleet-rules.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { isUpstreamOf, type Site } from "../options.ts";

@@ -1,7 +1,7 @@
 // Warnings for proxies that would order more certificates than Let's Encrypt issues. Each machine orders its own.
 
 import type { UnitWarning } from "../../../core/leader/requests/hooks.ts";
-import { unmatchedMetadata } from "../../../core/schedule/constraint.ts";
+import { unmatchedMetadata } from "../../../core/schedule/fleet-rules.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { storedUnits } from "../../../core/schedule/wanted.ts";
 import { parseUnit, type Unit } from "../../../core/unit/unit.ts";

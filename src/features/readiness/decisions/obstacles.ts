@@ -1,7 +1,7 @@
 // Which of the findings of `ready` the cluster reports by itself.
 
-import type { Refusal } from "../../../core/schedule/constraint.ts";
 import { isExclusive } from "../../../core/schedule/exclusive.ts";
+import type { Refusal } from "../../../core/schedule/refusal.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { isPart } from "../../../core/unit/unit.ts";

@@ -10,7 +10,7 @@ import { type Checks, statusOn } from "../../../core/leader/decisions/status.ts"
 import type { Leader } from "../../../core/leader/leader.ts";
 import { asIf } from "../../../core/leader/requests/checks.ts";
 import { closureOf } from "../../../core/schedule/catalog.ts";
-import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
+import { isGlobalLoadedOn } from "../../../core/schedule/fleet-rules.ts";
 import { schedule } from "../../../core/schedule/schedule.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { describeFailedStart, isFailure, statusWith, worstOf } from "../../../core/unit/status.ts";

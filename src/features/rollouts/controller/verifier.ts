@@ -9,7 +9,7 @@ import type { Leader } from "../../../core/leader/leader.ts";
 import type { LeaderComponent } from "../../../core/leader/queue.ts";
 import { checkGroups } from "../../../core/leader/requests/checks.ts";
 import { awaitChange } from "../../../core/leader/watchers.ts";
-import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
+import { isGlobalLoadedOn } from "../../../core/schedule/fleet-rules.ts";
 import { withUsers } from "../../../core/schedule/wanted.ts";
 import { isFailure, statusStableMs } from "../../../core/unit/status.ts";
 import { sleep } from "../../../util/clock.ts";

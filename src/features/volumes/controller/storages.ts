@@ -8,7 +8,7 @@ import { proposeUntilTaken, resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
 import type { ObservedUnits } from "../../../core/reconcile/observed-units.ts";
 import { closureOf } from "../../../core/schedule/catalog.ts";
-import { admits } from "../../../core/schedule/constraint.ts";
+import { admits } from "../../../core/schedule/fleet-rules.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { nextMachineOf } from "../../../core/schedule/wanted.ts";
 import { sleep } from "../../../util/clock.ts";

@@ -216,7 +216,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "limit-uncounted": ofScene(
     "crowded",
     edit("so many instances on a machine, and no more", /are all placed on/, [
-      "core/schedule/constraint.ts",
+      "core/schedule/capacity.ts",
       "if (present + more > max)",
       "if (present > max)",
     ]),
