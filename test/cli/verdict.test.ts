@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { UnitView } from "../../src/api/contract/unit.ts";
-import { type Goal, judge } from "../../src/cli/units/wait.ts";
+import { type Goal, judge } from "../../src/cli/units/verdict.ts";
 
 const machine = { id: "m1", address: "10.0.0.1" };
 const other = { id: "m2", address: "10.0.0.2" };

@@ -41,7 +41,8 @@ import {
   withText,
 } from "../units/resolve.ts";
 import { expandGlobs } from "../units/selection.ts";
-import { isRestartedByRelease, waitForUnits } from "../units/wait.ts";
+import { isRestartedByRelease } from "../units/verdict.ts";
+import { waitForUnits } from "../units/wait.ts";
 
 type StartVerb = "submit" | "load" | "start";
 interface StartVerbOptions extends WaitOptions, DataLossOptions, TemplateSettings {

@@ -15,7 +15,8 @@ import {
   warningsIn,
   withText,
 } from "../../../cli/units/resolve.ts";
-import { failuresAmong, type Goal, type UnitFailure } from "../../../cli/units/wait.ts";
+import type { Goal } from "../../../cli/units/verdict.ts";
+import { failuresAmong, type UnitFailure } from "../../../cli/units/wait.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { failuresOf, followRollout, rolloutFailed } from "../../rollouts/commands/follow.ts";

@@ -8,7 +8,7 @@ import { parseUnitArgument } from "../../../cli/arguments/unit-args.ts";
 import { differenceOf } from "../../../cli/output/diff.ts";
 import type { Candidate, KnownUnit } from "../../../cli/units/resolve.ts";
 import { isGlob, matchesUnit } from "../../../cli/units/selection.ts";
-import { judge } from "../../../cli/units/wait.ts";
+import { judge } from "../../../cli/units/verdict.ts";
 import { type Catalog, closureOf } from "../../../core/schedule/catalog.ts";
 import { hasSameValues } from "../../../core/unit/file.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";

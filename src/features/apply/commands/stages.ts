@@ -3,7 +3,7 @@
 
 import { unitsInParts } from "../../../api/contract/parts.ts";
 import { submissionOf } from "../../../cli/units/resolve.ts";
-import { isRestartedByRelease } from "../../../cli/units/wait.ts";
+import { isRestartedByRelease } from "../../../cli/units/verdict.ts";
 import { type Catalog, closureOf, createCatalog } from "../../../core/schedule/catalog.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import type { Unit } from "../../../core/unit/unit.ts";

@@ -6,7 +6,8 @@ import { callOnTerminal } from "../../../cli/machines/names.ts";
 import { print } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { throwOnFailures } from "../../../cli/units/failures.ts";
-import { type Goal, type UnitFailure, waitForUnits } from "../../../cli/units/wait.ts";
+import type { Goal } from "../../../cli/units/verdict.ts";
+import { type UnitFailure, waitForUnits } from "../../../cli/units/wait.ts";
 import { desires } from "../../../core/cluster/units.ts";
 import { nameOf } from "./stages.ts";
 

@@ -6,7 +6,8 @@ import { ExplainedInterruption, tellIfUnfinished, tellOnInterrupt } from "../../
 import { callMachine } from "../../../cli/machines/names.ts";
 import { print, printJson, requireConsent, showProgress, tell } from "../../../cli/output/terminal.ts";
 import { type Session, uninterruptible } from "../../../cli/session.ts";
-import { expectGoal, isStartedBySystemd } from "../../../cli/units/wait.ts";
+import { isStartedBySystemd } from "../../../cli/units/verdict.ts";
+import { expectGoal } from "../../../cli/units/wait.ts";
 import { describeError, FlotillaError, hasCode } from "../../../util/error.ts";
 import { isInSync } from "../decisions/replica-set.ts";
 import { chooseSnapshot } from "../decisions/restore.ts";

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
-import { judge } from "../../../../src/cli/units/wait.ts";
+import { judge } from "../../../../src/cli/units/verdict.ts";
 import { dryRun } from "../../../../src/features/apply/requests.ts";
 import { describeError } from "../../../../src/util/error.ts";
 import { leading } from "../leading.ts";

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
-import { judge } from "../../../../src/cli/units/wait.ts";
+import { judge } from "../../../../src/cli/units/verdict.ts";
 import { unitDirectory } from "../../../../src/core/lease/paths.ts";
 import { wasHealthy } from "../../../../src/features/health/decisions/slow-starts.ts";
 import { leading } from "../../../core/leader/leading.ts";

@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { runProblem } from "../../../../src/api/contract/health.ts";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
-import { judge } from "../../../../src/cli/units/wait.ts";
+import { judge } from "../../../../src/cli/units/verdict.ts";
 import { requestRollout } from "../../../../src/features/rollouts/requests.ts";
 import { hooks } from "../../../../src/features/rollouts/routes/hooks.ts";
 import { sleep } from "../../../../src/util/clock.ts";
