@@ -16,7 +16,7 @@ import type { View } from "../schedule/view.ts";
 import type { Situation } from "./decisions/situation.ts";
 import type { Operate } from "./fencing.ts";
 import type { MachineController } from "./machines/controller.ts";
-import { createFirstRound, type FirstRound } from "./machines/lease.ts";
+import { createFirstRound, type FirstRound } from "./machines/first-round.ts";
 import { createSetupQueue, type SetupQueue } from "./machines/setup-queue.ts";
 import { createPropose, type Propose } from "./propose.ts";
 import { askMembers } from "./reachability.ts";

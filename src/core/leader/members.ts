@@ -8,7 +8,7 @@ import type { Consensus } from "../raft/consensus.ts";
 import type { LeaderContext } from "./context.ts";
 import { decideFormat } from "./decisions/reports.ts";
 import type { Leader } from "./leader.ts";
-import type { Renewals } from "./machines/lease.ts";
+import type { Renewals } from "./machines/renewals.ts";
 import { proposeUntilTaken, resultOf } from "./propose.ts";
 import { agreeOn, createQueue, type LeaderComponent } from "./queue.ts";
 

@@ -2,7 +2,7 @@ import "../../member-features.ts";
 import type { Command } from "../../../src/core/cluster/command.ts";
 import { type LeaderContext, silentMeter } from "../../../src/core/leader/context.ts";
 import type { MachineController } from "../../../src/core/leader/machines/controller.ts";
-import { createFirstRound } from "../../../src/core/leader/machines/lease.ts";
+import { createFirstRound } from "../../../src/core/leader/machines/first-round.ts";
 import { createSetupQueue } from "../../../src/core/leader/machines/setup-queue.ts";
 import type { ClusterMember } from "../../../src/core/raft/consensus.ts";
 import { createView } from "../../../src/core/schedule/view.ts";

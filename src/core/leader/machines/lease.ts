@@ -1,115 +1,22 @@
-// A machine may run exclusive units only while the leader keeps renewing its lease. This file sends the renewals:
-// `createRenewals` is the timer for all machines, and `createMachineLease` the state of one. It notes when the last
-// lease that was sent ends, because no failover may begin before that. docs/internals/lease.md numbers the rules.
+// A machine may run exclusive units only while the leader keeps renewing its lease. `createMachineLease` sends the
+// renewals of one machine when renewals.ts asks for them. It notes when the last lease that was sent ends, because no
+// failover may begin before that. docs/internals/lease.md numbers the rules.
 //
-// Units with the same FailoverDelay= form a delay class, which has its own guards on the machine. Names that end in Cs
-// are centiseconds on the machine's clock.
+// Units with the same FailoverDelay= form a delay class, which has its own guards on the machine (guards.ts). Names
+// that end in Cs are centiseconds on the machine's clock.
 
-import type { Clock } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import type { Decision } from "../../cluster/command.ts";
 import { currentHold } from "../../cluster/leases.ts";
 import { isObeying } from "../../cluster/machines.ts";
 import { awaitedMachines } from "../../cluster/restore.ts";
 import { hooksOf } from "../../feature.ts";
-import { deadlineFor, type LeaseParameters, leaseEndsBy, renewalIntervalMs } from "../../lease/bound.ts";
-import { classFiles, type MachineFile } from "../../lease/machine-files.ts";
+import { deadlineFor, type LeaseParameters, leaseEndsBy } from "../../lease/bound.ts";
 import { isRelevant, type LateRenewal, worstRenewal } from "../../lease/margin.ts";
 import type { DelayClass } from "../../lease/paths.ts";
-import { namesOf } from "../../lease/paths.ts";
-import type { MachineLink, Registration } from "../../machine/link.ts";
+import type { Registration } from "../../machine/link.ts";
 import type { LeaderContext } from "../context.ts";
-import { holdAcknowledgement, READY_MS_MAX } from "../decisions/machine-loss.ts";
-import type { MachineController } from "./controller.ts";
-
-export interface Renewals {
-  /** Renews one machine's lease at once. */
-  now(controller: MachineController): void;
-  /** Stops all renewals until the returned function is called. */
-  pause(): () => void;
-  end(): void;
-}
-
-/**
- * Renews every lease several times per TTL. One confirmation of leadership serves all machines: each lease counts from a clock
- * reading that is older than the confirmation, and nothing is sent if that fails (lease.md, rule 2).
- */
-export function createRenewals(context: LeaderContext): Renewals {
-  const { clock, view, confirm, controllers } = context;
-  let cancel = () => {};
-  let isOver = false;
-  let isPaused = false;
-
-  const renew = async (machines: Iterable<MachineController>): Promise<void> => {
-    if (isPaused) return;
-    const sends = [...machines].flatMap((controller) => controller.lease.prepare() ?? []);
-    // Even with nothing to send, because a gap between confirmations counts as a stall.
-    try {
-      await confirm();
-    } catch {
-      return; // No quorum, no renewal; Raft ends this leader by itself if it stays so.
-    }
-    if (isOver || isPaused) return;
-    for (const send of sends) void send();
-  };
-  const next = (): void => {
-    cancel = clock.after(renewalIntervalMs(view.state.lease), () => {
-      next();
-      void renew(controllers.values());
-    });
-  };
-  next();
-  return {
-    now: (controller) => void renew([controller]),
-    pause: () => {
-      isPaused = true;
-      return () => {
-        isPaused = false;
-      };
-    },
-    end: () => {
-      isOver = true;
-      cancel();
-    },
-  };
-}
-
-/** The first renewals of a new leader. Other work on machines waits until every machine has been renewed. */
-export interface FirstRound {
-  /** Call it when this machine was renewed, or cannot be now. */
-  done(machine: string): void;
-  /** Resolves when `done` was called for every machine, or when the remaining ones take too long. */
-  readonly over: Promise<void>;
-}
-
-/** A machine that waits for the first round must still become ready before it is suspected. In milliseconds. */
-const FIRST_ROUND_MS_MAX = READY_MS_MAX / 2;
-
-/**
- * Listing the units and reading the files of a hundred machines takes longer than a lease lasts. That work would delay the
- * remaining renewals, so the round continues beyond `limitMs` while it makes progress.
- */
-export function createFirstRound(clock: Clock, machines: Iterable<string>, limitMs: number): FirstRound {
-  const waiting = new Set(machines);
-  const startMs = clock.now();
-  let end = () => {};
-  let cancel = () => {};
-  const over = new Promise<void>((resolve) => {
-    end = resolve;
-  });
-  const scheduleEnd = (): void => {
-    cancel();
-    const elapsedMs = clock.now() - startMs;
-    const leftMs = Math.min(Math.max(limitMs - elapsedMs, limitMs / 2), FIRST_ROUND_MS_MAX - elapsedMs);
-    if (waiting.size > 0 && leftMs > 0) cancel = clock.after(leftMs, end);
-    else end();
-  };
-  scheduleEnd();
-  const done = (machine: string): void => {
-    if (waiting.delete(machine)) scheduleEnd();
-  };
-  return { done, over };
-}
+import { holdAcknowledgement } from "../decisions/machine-loss.ts";
 
 /** The renewals of one machine's lease by this leader. */
 export interface MachineLease {
@@ -311,49 +218,3 @@ export class Lapse extends FlotillaError {
 
 export const lapsedClasses = (reason: unknown): readonly DelayClass[] =>
   reason instanceof Lapse ? reason.classes : [];
-
-/** Writes those of `files` that differ from `present`, and starts the guards of a delay class. */
-export async function startGuards(
-  link: MachineLink,
-  delayS: DelayClass,
-  files: readonly MachineFile[],
-  present: ReadonlyMap<string, string>,
-): Promise<void> {
-  const different = files.filter(({ path, text }) => present.get(path) !== text);
-  if (different.length > 0) {
-    await link.writeFiles(different);
-    await link.reload();
-  }
-  const { guards } = namesOf(delayS);
-  const jobs = await Promise.all(guards.map((unit) => link.start(unit)));
-  const failed = guards.filter((_, i) => jobs[i] !== "done");
-  if (failed.length > 0)
-    throw new FlotillaError("guard-failed", `the lease guards failed to start: ${failed.join(", ")}`, {
-      at: link.inventory.machineId,
-    });
-}
-
-interface Classes {
-  isOpen(delayS: number): boolean;
-  /** Sets a delay class up on the machine, or checks that it is. It stays until the machine reboots. */
-  open(delayS: number): Promise<void>;
-}
-
-export function createClasses(link: MachineLink): Classes {
-  const opened = new Set<number>();
-  const opening = new Map<number, Promise<void>>();
-  const open = async (delayS: number): Promise<void> => {
-    const files = classFiles(delayS);
-    await link.addClass(delayS);
-    await startGuards(link, delayS, files, await link.readFiles(files.map(({ path }) => path)));
-    opened.add(delayS);
-  };
-  return {
-    isOpen: (delayS) => opened.has(delayS),
-    open: (delayS) => {
-      const work = opening.get(delayS) ?? open(delayS).finally(() => opening.delete(delayS));
-      opening.set(delayS, work);
-      return work;
-    },
-  };
-}

@@ -25,7 +25,7 @@ import { isWanted } from "../../schedule/wanted.ts";
 import type { LeaderContext } from "../context.ts";
 import { proposeUntilTaken, resultOf } from "../propose.ts";
 import { createDependentRestarts, restartsAfter, returnsAfter } from "./dependents.ts";
-import { createClasses } from "./lease.ts";
+import { createClasses } from "./guards.ts";
 import type { UnitQueue } from "./unit-queue.ts";
 
 /** The maximum number of consecutive steps for one unit. More means that two steps undo each other. */

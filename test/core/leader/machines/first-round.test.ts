@@ -1,7 +1,7 @@
 import "../../../member-features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { createFirstRound } from "../../../../src/core/leader/machines/lease.ts";
+import { createFirstRound } from "../../../../src/core/leader/machines/first-round.ts";
 import { createVirtualClock } from "../../../tools/sim/clock.ts";
 
 const NEVER = 100_000;

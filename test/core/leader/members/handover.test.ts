@@ -1,7 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { MachineController } from "../../../../src/core/leader/machines/controller.ts";
-import { createMachineLease, createRenewals } from "../../../../src/core/leader/machines/lease.ts";
+import { createMachineLease } from "../../../../src/core/leader/machines/lease.ts";
+import { createRenewals } from "../../../../src/core/leader/machines/renewals.ts";
 import { createHandover, pauseLeases } from "../../../../src/core/leader/members.ts";
 import { defaultLease } from "../../../../src/core/lease/bound.ts";
 import { testCluster } from "../../cluster/state.ts";
