@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { isOutsideMesh, parseSshAddress } from "../../src/cli/commands/machine.ts";
+import { isOutsideMesh, parseSshAddress } from "../../src/cli/machines/add.ts";
 import { FlotillaError } from "../../src/util/error.ts";
 
 test("user, host and port, IPv6 too", () => {
