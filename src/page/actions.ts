@@ -2,10 +2,10 @@
 // dialog.ts asks before it sends the request. A button appears only if the user's token has the role for it.
 
 import type { VNode } from "preact";
-import { isRunning } from "../api/contract/health.ts";
 import type { MachineView } from "../api/contract/machine.ts";
 import { callMachine } from "../api/contract/problem.ts";
 import type { MoveAnswer, UnitView } from "../api/contract/unit.ts";
+import { isRunning } from "../api/contract/unit-status.ts";
 import { plural } from "../api/contract/words.ts";
 import { includes, type Role } from "../core/cluster/credentials.ts";
 import type { Address } from "./address.ts";

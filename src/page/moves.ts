@@ -1,8 +1,9 @@
 // The cards with which the web UI shows the planned moves that are in progress.
 
 import type { VNode } from "preact";
-import { isHealthy, isLaunched } from "../api/contract/health.ts";
+import { isHealthy } from "../api/contract/run-problem.ts";
 import type { UnitView } from "../api/contract/unit.ts";
+import { isLaunched } from "../api/contract/unit-status.ts";
 import { spanWords } from "../api/contract/words.ts";
 import { projectOf } from "../features/containers/options/compose.ts";
 import type { ViewContext } from "./actions.ts";

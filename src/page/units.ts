@@ -18,8 +18,8 @@ import {
   stateWords,
   usersUnits,
 } from "../api/client/conditions.ts";
-import { describeReason } from "../api/contract/health.ts";
 import { callMachine } from "../api/contract/problem.ts";
+import { describeReason } from "../api/contract/run-problem.ts";
 import type { HistoryAnswer, HistoryEntryView, UnitView } from "../api/contract/unit.ts";
 import { spanWords } from "../api/contract/words.ts";
 import { inTermsOf } from "../features/containers/decisions/compose/hints.ts";

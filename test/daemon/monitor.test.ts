@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { diskProblems } from "../../src/api/contract/health.ts";
+import { diskProblems } from "../../src/api/contract/member-problems.ts";
 import { parseClusterFile } from "../../src/bootstrap/cluster-file.ts";
 import { memberFiles } from "../../src/bootstrap/member-files.ts";
 import { configSchema } from "../../src/daemon/config.ts";

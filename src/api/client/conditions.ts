@@ -2,11 +2,14 @@
 // one of five conditions, filters and sorts units, and combines problems that have one cause into one notice.
 // ../contract/health.ts finds the problems.
 
-import { findProblems, isRunning, isUnavailable, runProblem, statusOn } from "../contract/health.ts";
+import { findProblems } from "../contract/health.ts";
 import type { MachineView } from "../contract/machine.ts";
+import { isUnavailable } from "../contract/machine-problems.ts";
 import type { EventView } from "../contract/member.ts";
 import { callMachine, needsAttention, type Problem } from "../contract/problem.ts";
+import { runProblem } from "../contract/run-problem.ts";
 import type { UnitView } from "../contract/unit.ts";
+import { isRunning, statusOn } from "../contract/unit-status.ts";
 import { compareNames, plural } from "../contract/words.ts";
 import type { WatchedCluster } from "./watched-cluster.ts";
 

@@ -2,9 +2,9 @@
 // reconstructs from the events when each machine failed, which units had to leave it, and when each ran again. The web
 // UI and `flotillactl top` show the result.
 
-import { servingStatusOn } from "../contract/health.ts";
 import type { EventView } from "../contract/member.ts";
 import type { UnitView } from "../contract/unit.ts";
+import { servingStatusOn } from "../contract/unit-status.ts";
 import { isProjectSupport } from "./conditions.ts";
 import type { WatchedCluster } from "./watched-cluster.ts";
 

@@ -3,20 +3,14 @@
 
 import type { Command } from "commander";
 import type { Client } from "../../api/client/client.ts";
-import {
-  type ClusterView,
-  countReplicas,
-  dataReason,
-  findProblems,
-  healthWord,
-  isHealthy,
-  isLaunched,
-  type ReplicaSet,
-} from "../../api/contract/health.ts";
+import { type ClusterView, findProblems } from "../../api/contract/health.ts";
 import type { MachinesAnswer } from "../../api/contract/machine.ts";
 import type { MemberView } from "../../api/contract/member.ts";
 import { affectsHealth, describeProblem, type Problem } from "../../api/contract/problem.ts";
+import { dataReason, healthWord, isHealthy } from "../../api/contract/run-problem.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
+import { countReplicas, type ReplicaSet } from "../../api/contract/unit-problems.ts";
+import { isLaunched } from "../../api/contract/unit-status.ts";
 import { projectOf, projectsAmong, servicesAmong } from "../../features/containers/options/compose.ts";
 import { findContext, readContexts, writeContexts } from "../connection/contexts.ts";
 import { exitCodes } from "../exit.ts";

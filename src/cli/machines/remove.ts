@@ -3,8 +3,8 @@
 
 import type { Command } from "commander";
 import { isOutOfContact } from "../../api/client/evidence.ts";
-import { runProblem } from "../../api/contract/health.ts";
 import type { MachineView } from "../../api/contract/machine.ts";
+import { runProblem } from "../../api/contract/run-problem.ts";
 import { adviseOnRecords } from "../../features/proxy/commands/dns-advice.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { addWaitOptions, isPatient, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";

@@ -1,8 +1,9 @@
 // When a unit does not reach the state that a command waited for, the user needs the cause. This file writes that
 // error: what happened to each unit, the last lines of its journal, and a hint. wait.ts finds the failures.
 
-import { dataRollbackHint, statusOn } from "../../api/contract/health.ts";
+import { dataRollbackHint } from "../../api/contract/data-problems.ts";
 import type { Reason, UnitView } from "../../api/contract/unit.ts";
+import { statusOn } from "../../api/contract/unit-status.ts";
 import { withDeadline } from "../../core/machine/ssh/lifetime.ts";
 import { describeFailedStart } from "../../core/unit/status.ts";
 import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";

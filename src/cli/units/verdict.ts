@@ -1,8 +1,8 @@
 // A command that has changed a unit must tell from the API's view whether the change has worked. `judge` gives the
 // verdict on one such view, with the time for which it must last to count. wait.ts does the polling.
 
-import { statusOn } from "../../api/contract/health.ts";
 import type { Observed, Reason, UnitView } from "../../api/contract/unit.ts";
+import { statusOn } from "../../api/contract/unit-status.ts";
 import { statusStableMs } from "../../core/unit/status.ts";
 
 /** What a command waits for: fleet's three states, a stop, a new process of a loaded unit, or the end of a destroyed unit. */

@@ -5,8 +5,8 @@
 import { constants } from "node:fs";
 import { open, rm, statfs } from "node:fs/promises";
 import { join } from "node:path";
-import { diskProblems } from "../../api/contract/health.ts";
 import { type MemberDisk, type MemberReport, memberReport } from "../../api/contract/member.ts";
+import { diskProblems } from "../../api/contract/member-problems.ts";
 import { describeProblem } from "../../api/contract/problem.ts";
 import { askMember, type FindMember } from "../../api/server/members.ts";
 import { type Route, route } from "../../api/server/route.ts";

@@ -1,9 +1,10 @@
 // incidents.ts decides when the operator is notified, and this file what the notification says. It also turns events
 // such as a failover into alerts.
 
-import { healthWord, isLaunched } from "../../api/contract/health.ts";
 import { callMachine, type Severity } from "../../api/contract/problem.ts";
+import { healthWord } from "../../api/contract/run-problem.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
+import { isLaunched } from "../../api/contract/unit-status.ts";
 import { spanWords } from "../../api/contract/words.ts";
 import { type EventId, formatId } from "../../api/views/event.ts";
 import { type ClusterEvent, worded } from "../../core/cluster/events.ts";

@@ -1,6 +1,6 @@
 // What a member knows about quorum by itself.
 
-import { noQuorum } from "../../api/contract/health.ts";
+import { noQuorum } from "../../api/contract/member-problems.ts";
 import type { Consensus } from "../../core/raft/consensus.ts";
 import { nameOf } from "../../core/raft/identity.ts";
 import type { Clock } from "../../util/clock.ts";

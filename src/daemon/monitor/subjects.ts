@@ -1,9 +1,11 @@
 // An incident is about one subject: a project, a service or a machine. This file finds the subject of each problem. It
 // also recognizes problems that are only the side effects of planned work, such as a move, so that they raise no alarm.
 
-import { type ClusterView, isHealthy, isLaunched, isRunning } from "../../api/contract/health.ts";
+import type { ClusterView } from "../../api/contract/health.ts";
 import { callMachine, type Problem, type ProblemKind, subjectOf } from "../../api/contract/problem.ts";
+import { isHealthy } from "../../api/contract/run-problem.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
+import { isLaunched, isRunning } from "../../api/contract/unit-status.ts";
 import { isObeying } from "../../core/cluster/machines.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { projectOf } from "../../features/containers/options/compose.ts";

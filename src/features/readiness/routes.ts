@@ -2,9 +2,11 @@
 // each loss on a copy of the state (decisions/loss.ts), has the chosen targets inspected (controller/inspection.ts),
 // and adds what the failover would lose. Start at `readyRoutes`; routes/contract.ts describes the answer.
 
-import { type ClusterView, findProblems, isHealthy, isLaunched } from "../../api/contract/health.ts";
+import { type ClusterView, findProblems } from "../../api/contract/health.ts";
 import { type Problem, type ProblemKind, problem } from "../../api/contract/problem.ts";
+import { isHealthy } from "../../api/contract/run-problem.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
+import { isLaunched } from "../../api/contract/unit-status.ts";
 import type { RouteHooks } from "../../api/hooks.ts";
 import {
   afterOthers,

@@ -2,8 +2,9 @@
 // directory with the cluster (survey.ts), check and show the plan (review.ts), and carry it out (execute.ts).
 
 import { type Command, Option } from "commander";
-import { isHealthy, isLaunched } from "../../../api/contract/health.ts";
+import { isHealthy } from "../../../api/contract/run-problem.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
+import { isLaunched } from "../../../api/contract/unit-status.ts";
 import { atLeast, timeoutMsOf } from "../../../cli/arguments/change-options.ts";
 import { exitCodeOf, exitCodes, tellOnInterrupt } from "../../../cli/exit.ts";
 import {

@@ -1,8 +1,8 @@
 // At the end of an apply the user wants to know where the application can be reached. This file prints its routes and
 // published ports, and warns of a route that does not work yet.
 
-import { isLaunched } from "../../../api/contract/health.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
+import { isLaunched } from "../../../api/contract/unit-status.ts";
 import { showProgress, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import type { Unit } from "../../../core/unit/unit.ts";

@@ -2,8 +2,8 @@
 // starts units, and waits for the result. After a failure, whatever depends on the failed unit is left as it is, and
 // nothing is removed.
 
-import { statusOn } from "../../../api/contract/health.ts";
 import type { SubmitAnswer, UnitView } from "../../../api/contract/unit.ts";
+import { statusOn } from "../../../api/contract/unit-status.ts";
 import { isRefusal } from "../../../cli/exit.ts";
 import { logProgress, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";

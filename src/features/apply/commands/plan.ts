@@ -2,8 +2,8 @@
 // remove. It changes nothing, so `diff` and --dry-run show the same plan. directory-units.ts reads the units,
 // describe.ts prints the plan, and execute.ts carries it out.
 
-import { countReplicas, type ReplicaSet } from "../../../api/contract/health.ts";
 import type { DesiredState, UnitView } from "../../../api/contract/unit.ts";
+import { countReplicas, type ReplicaSet } from "../../../api/contract/unit-problems.ts";
 import { parseUnitArgument } from "../../../cli/arguments/unit-args.ts";
 import { differenceOf } from "../../../cli/output/diff.ts";
 import type { Candidate, KnownUnit } from "../../../cli/units/resolve.ts";

@@ -1,5 +1,5 @@
-import { servingStatusOn } from "../../../api/contract/health.ts";
 import type { Observed, UnitView } from "../../../api/contract/unit.ts";
+import { servingStatusOn } from "../../../api/contract/unit-status.ts";
 
 export type ServiceState =
   | "running"

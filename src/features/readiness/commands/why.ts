@@ -4,8 +4,9 @@
 
 import type { Command } from "commander";
 import type { MachineRef } from "../../../api/contract/common.ts";
-import { isRunning, processStatus, runProblem, servingStatusOn } from "../../../api/contract/health.ts";
+import { runProblem } from "../../../api/contract/run-problem.ts";
 import type { HistoryEntryView, Observed, UnitView } from "../../../api/contract/unit.ts";
+import { isRunning, processStatus, servingStatusOn } from "../../../api/contract/unit-status.ts";
 import { callMachine } from "../../../cli/machines/names.ts";
 import { output, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { dataProblems } from "../../../../src/api/contract/health.ts";
+import { dataProblems } from "../../../../src/api/contract/data-problems.ts";
 import { viewAgreedUnit } from "../../../../src/api/views/unit.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
 import { maxDataLossMs } from "../../../../src/features/datasets/decisions/data-loss.ts";

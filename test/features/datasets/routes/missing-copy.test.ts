@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { dataProblems, findProblems } from "../../../../src/api/contract/health.ts";
+import { dataProblems } from "../../../../src/api/contract/data-problems.ts";
+import { findProblems } from "../../../../src/api/contract/health.ts";
 import { describeProblem } from "../../../../src/api/contract/problem.ts";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { describeReady } from "../../../../src/features/readiness/commands/ready.ts";

@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { runProblem, statusOn } from "../../../../src/api/contract/health.ts";
+import { runProblem } from "../../../../src/api/contract/run-problem.ts";
+import { statusOn } from "../../../../src/api/contract/unit-status.ts";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { createDirectory, lookUp } from "../../../../src/features/dns/decisions.ts";
 import { createPortChecks } from "../../../../src/features/health/controller/ports.ts";

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { runProblem } from "../../../../src/api/contract/health.ts";
+import { runProblem } from "../../../../src/api/contract/run-problem.ts";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { judge } from "../../../../src/cli/units/verdict.ts";
 import { requestRollout } from "../../../../src/features/rollouts/requests.ts";
