@@ -8,6 +8,12 @@ export interface Address {
 export const hostOf = ({ address }: { readonly address: string }): string | undefined =>
   readAddress(address)?.host;
 
+/** Whether one of the members runs on the machine with this address. */
+export const isAnyAt = (
+  members: readonly { readonly address: string }[],
+  host: string | undefined,
+): boolean => members.some((member) => hostOf(member) === host);
+
 /** Writes what `readAddress` reads. */
 export const formatAddress = ({ host, port }: Address): string =>
   `${host.includes(":") ? `[${host}]` : host}:${port}`;

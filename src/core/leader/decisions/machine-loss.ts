@@ -18,7 +18,7 @@ import {
 } from "../../lease/bound.ts";
 import type { Proof } from "../../lease/proof.ts";
 import type { Registration } from "../../machine/link.ts";
-import { hostOf } from "../../raft/address.ts";
+import { isAnyAt } from "../../raft/address.ts";
 import type { ClusterMember } from "../../raft/consensus.ts";
 import { failoverDelayMs, isExclusive, localData } from "../../schedule/exclusive.ts";
 import { isGlobalLoadedOn } from "../../schedule/fleet-rules.ts";
@@ -68,7 +68,7 @@ function nextHold(
 ): Pick<Hold, "maintenance" | "until" | "untilCs"> | undefined {
   const { state } = now.view;
   const current = currentHold(state, machine);
-  const isNeededForQuorum = voters.length < 3 && voters.some((voter) => hostOf(voter) === machine.address);
+  const isNeededForQuorum = voters.length < 3 && isAnyAt(voters, machine.address);
   if (isNeededForQuorum && supports(state, "endless-holds"))
     return current && hasEndlessHold(machine)
       ? undefined

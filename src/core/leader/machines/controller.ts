@@ -22,7 +22,7 @@ import { type DelayClass, delayClassIn, isLeaseTarget, namesOf } from "../../lea
 import type { Inventory, MachineLink, Registration, UnitState } from "../../machine/link.ts";
 import { memoryProtectionFiles } from "../../machine/memory-protection.ts";
 import { shutdownFiles } from "../../machine/systemd/shutdown.ts";
-import { hostOf } from "../../raft/address.ts";
+import { isAnyAt } from "../../raft/address.ts";
 import { areAsPushed } from "../../reconcile/execute.ts";
 import type { ConnectedMachine } from "../../reconcile/hooks.ts";
 import { type ObservedUnits, observeUnits } from "../../reconcile/observed-units.ts";
@@ -459,7 +459,7 @@ function recentDelays({ stays }: ClusterState, machineId: string): number[] {
 /** Installs and starts the guards, in the version of this leader. Running guards notice a new script themselves. */
 async function installGuards({ context, machineId, link }: PrepareOptions): Promise<void> {
   const { state } = context.view;
-  const isMember = context.voters().some((voter) => hostOf(voter) === state.machines.get(machineId)?.address);
+  const isMember = isAnyAt(context.voters(), state.machines.get(machineId)?.address);
   const files = [
     ...machineFiles(state.lease),
     ...shutdownFiles(),

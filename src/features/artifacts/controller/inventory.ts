@@ -3,7 +3,7 @@
 
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
-import { hostOf } from "../../../core/raft/address.ts";
+import { isAnyAt } from "../../../core/raft/address.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import {
   type ArtifactFacts,
@@ -48,7 +48,7 @@ export function createInventory(context: LeaderContext) {
     facts: (): ArtifactFacts => ({
       view,
       artifactsByMachine: artifactsByMachine(),
-      isMember: ({ address }) => context.voters().some((member) => hostOf(member) === address),
+      isMember: ({ address }) => isAnyAt(context.voters(), address),
     }),
     forget: (id: string): void => {
       uploads++;
