@@ -8,6 +8,7 @@ import { sudoFiles } from "../core/machine/files/files.ts";
 import { runAsRoot } from "../core/machine/ssh/exec.ts";
 import { poolDirectory } from "../features/datasets/options/data.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
+import { valuesOfKey } from "../util/key-lines.ts";
 import { shellScript } from "../util/shell-script.ts";
 import { POOL_BYTES_MIN, type PoolSettings } from "./cluster-file.ts";
 import { keyComment } from "./member-files.ts";
@@ -125,8 +126,7 @@ async function runPoolScript(
     const hint = "correct the cause and run bootstrap again, which continues where it stopped";
     throw new FlotillaError("pool-failed", "cannot prepare the pool", { cause, hint });
   });
-  const output: Output = (key) =>
-    text.split("\n").flatMap((line) => (line.startsWith(`${key} `) ? [line.slice(key.length + 1)] : []));
+  const output: Output = (key) => valuesOfKey(text, key);
   const [refusal] = output("refused");
   if (refusal) throw new FlotillaError("pool-refused", refusal, { hint: output("hint")[0] });
   return output;

@@ -4,6 +4,7 @@
 import { isIP } from "node:net";
 import { runScript } from "../../core/machine/script.ts";
 import type { Connection } from "../../core/machine/ssh/ssh.ts";
+import { valuesOfKey } from "../../util/key-lines.ts";
 import { shellScript } from "../../util/shell-script.ts";
 import { earlyoomObstacleScript } from "../earlyoom.ts";
 import { MESH_INTERFACE } from "../mesh/subnet.ts";
@@ -62,8 +63,7 @@ const localInterface = /^(docker|podman|br-|cni|flannel|veth|virbr|lx[cd]br|incu
 
 /** Reads the lines of describe.sh. */
 export function parseDescription(output: string): Description {
-  const valuesOf = (key: string): string[] =>
-    output.split("\n").flatMap((line) => (line.startsWith(`${key} `) ? line.slice(key.length).trim() : []));
+  const valuesOf = (key: string): string[] => valuesOfKey(output, key).map((value) => value.trim());
   const addresses = valuesOf("address").flatMap((line) => {
     const [network = "", device = ""] = line.split(" ");
     const [address = ""] = network.split("/");

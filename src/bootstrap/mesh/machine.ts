@@ -1,6 +1,7 @@
 // Runs mesh.sh on a machine, and reads its survey.
 
 import type { Connection } from "../../core/machine/ssh/ssh.ts";
+import { valuesOfKey } from "../../util/key-lines.ts";
 import { shellScript } from "../../util/shell-script.ts";
 import { configuration } from "../member-files.ts";
 import { runStep } from "../run-steps.ts";
@@ -28,8 +29,7 @@ export interface MeshSurvey {
 }
 
 export function parseMeshSurvey(output: string): MeshSurvey {
-  const valuesOf = (key: string): string[] =>
-    output.split("\n").flatMap((line) => (line.startsWith(`${key} `) ? [line.slice(key.length + 1)] : []));
+  const valuesOf = (key: string): string[] => valuesOfKey(output, key);
   const textOf = (key: string): string =>
     valuesOf(key)
       .map((line) => `${line}\n`)

@@ -4,6 +4,7 @@
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { homedir } from "node:os";
+import { valuesOfKey } from "../../util/key-lines.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
 import { usageError } from "../exit.ts";
 import { type Destination, notStarted, ownDirectory, sshArguments } from "./system-ssh.ts";
@@ -33,8 +34,7 @@ export function configuredLogin(destination: Destination, options: GlobalOptions
       `ssh cannot use ${destination.host}: ${stderr.trim()}`,
       "correct the name, or ~/.ssh/config",
     );
-  const values = (key: string): string[] =>
-    stdout.split("\n").flatMap((line) => (line.startsWith(`${key} `) ? line.slice(key.length + 1) : []));
+  const values = (key: string): string[] => valuesOfKey(stdout, key);
   const [[host = destination.host], [user], [port]] = [values("hostname"), values("user"), values("port")];
   const [proxyCommand] = values("proxycommand");
   // ssh -G leaves these tokens as they are.

@@ -10,6 +10,7 @@ import type { Connection } from "../../core/machine/ssh/ssh.ts";
 import type { ScriptHooks, UnitExtension } from "../../core/reconcile/hooks.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { FlotillaError } from "../../util/error.ts";
+import { valuesOfKey } from "../../util/key-lines.ts";
 import { shellScript } from "../../util/shell-script.ts";
 import { datasetInVolume, volumeNameIn } from "../datasets/options/data.ts";
 import { declaredVolume, useOf } from "./decisions/hooks.ts";
@@ -69,15 +70,12 @@ export function encodeOrder(
     .join("");
 }
 
-const valuesOf = (output: string, key: string): string[] =>
-  output.split("\n").flatMap((line) => (line.startsWith(`${key} `) ? line.slice(key.length + 1) : []));
-
 const diskState = (text: string | undefined): DiskState | undefined =>
   diskStates.find((state) => state === text);
 
 /** @throws FlotillaError `volume-unavailable` if the machine has refused the order */
 export function parseReport(output: string): FullReport {
-  const value = (key: string): string | undefined => valuesOf(output, key)[0];
+  const value = (key: string): string | undefined => valuesOfKey(output, key)[0];
   const count = (key: string): number => Number(value(key)) || 0;
   const disk = diskState(value("disk"));
   const mount = (["yes", "no", "broken"] as const).find((word) => word === value("mount"));
@@ -103,15 +101,15 @@ export function parseReport(output: string): FullReport {
 }
 
 export const parseSurvey = (machine: string, output: string): Survey => ({
-  missing: valuesOf(output, "missing").map((line) => {
+  missing: valuesOfKey(output, "missing").map((line) => {
     const [what = "", remedy = ""] = line.split(": ");
     return { what, remedy };
   }),
-  warnings: valuesOf(output, "warning"),
-  deleted: valuesOf(output, "deleted"),
-  isPrivate: valuesOf(output, "private")[0] === "yes",
-  freeBytes: Number(valuesOf(output, "free")[0]) || 0,
-  copies: valuesOf(output, "copy").map((line): StoredCopy => {
+  warnings: valuesOfKey(output, "warning"),
+  deleted: valuesOfKey(output, "deleted"),
+  isPrivate: valuesOfKey(output, "private")[0] === "yes",
+  freeBytes: Number(valuesOfKey(output, "free")[0]) || 0,
+  copies: valuesOfKey(output, "copy").map((line): StoredCopy => {
     const [name = "", id = "", state, disk, bytes, record = ""] = line.split(" ");
     return {
       machine,
