@@ -102,10 +102,6 @@ export function commandsToAllow(firewall: Firewall, traffic: readonly Traffic[])
   return [...new Set(commands)];
 }
 
-/** The commands that admit all traffic on the interfaces whose names begin with `prefix`. */
-export const commandsToTrust = (firewall: Firewall, prefix: string): string[] =>
-  commandsToTrustOne(firewall, `${prefix}+`);
-
 /** The commands that admit all traffic on an interface. A final `+` in its name stands for any ending. */
 export function commandsToTrustOne({ kind, nftChains }: Firewall, name: string): string[] {
   if (kind === "ufw") return [`ufw prepend allow in on ${name}`];
