@@ -67,25 +67,29 @@ export function chooseMesh(
     return without("the machines' routes leave no subnet for it");
   }
 
-  const taken = new Set<string>();
-  const addressFor = ({ meshAddress }: DraftMachine): string => {
-    let address = meshAddress;
-    for (
-      let number = 1;
-      address === undefined || subnetOf(address) !== subnet || taken.has(address);
-      number++
-    ) {
-      address = present.includes(addressIn(subnet, number)) ? undefined : addressIn(subnet, number);
+  return { mesh: { subnet, obstacle: null }, machines: withAddresses(machines, subnet) };
+}
+
+/** A machine keeps its address in the subnet, unless an earlier machine has the same. The others get the lowest unused ones. */
+function withAddresses(machines: readonly DraftMachine[], subnet: string): DraftMachine[] {
+  const present = machines.map(({ meshAddress }) => meshAddress);
+  const taken = new Set(present);
+
+  return machines.map((machine, index) => {
+    const own = machine.meshAddress;
+    if (own !== undefined && subnetOf(own) === subnet && present.indexOf(own) === index) {
+      return { ...machine, address: own };
     }
 
-    taken.add(address);
-    return address;
-  };
+    let number = 1;
+    while (taken.has(addressIn(subnet, number))) {
+      number++;
+    }
 
-  return {
-    mesh: { subnet, obstacle: null },
-    machines: machines.map((machine) => ({ ...machine, address: addressFor(machine) })),
-  };
+    const address = addressIn(subnet, number);
+    taken.add(address);
+    return { ...machine, address };
+  });
 }
 
 export function meshSettings(subnet: string | null | undefined): string[] {
