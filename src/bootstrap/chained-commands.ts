@@ -2,12 +2,11 @@
 // them, also in stored units, whose authors never saw the warning of a submission. An upgrade therefore prints it.
 
 import type { Client } from "../api/client/client.ts";
+import { parseKnown } from "../api/client/known-unit.ts";
 import type { UnitView } from "../api/contract/unit.ts";
 import { describeOutsider } from "../core/lease/outsiders.ts";
-import type { Attachment } from "../core/unit/attachment.ts";
 import { splitCommands } from "../core/unit/exec-line.ts";
 import { parseWithDropIns } from "../core/unit/file.ts";
-import { parseUnit } from "../core/unit/unit.ts";
 import { describeError } from "../util/error.ts";
 import type { Run } from "./run.ts";
 
@@ -33,12 +32,9 @@ export async function warnOfChainedCommands(run: Run, client: Client): Promise<v
   }
 }
 
-function warningsOf({ name, text = "", files = [] }: UnitView): string[] {
-  const dropIns: Attachment[] = files
-    .filter(({ kind }) => kind === "drop-in")
-    .map((file) => ({ ...file, text: file.text ?? "" }));
-  const { outsiders, setup } = parseUnit(name, text, name, dropIns);
-  const { lines } = parseWithDropIns(name, text, name, dropIns);
+function warningsOf(unit: UnitView): string[] {
+  const { name, text, attachments, outsiders, setup } = parseKnown(unit);
+  const { lines } = parseWithDropIns(name, text, name, attachments);
   const isChained = ({ line }: { readonly line: number }): boolean =>
     splitCommands(lines.get(line)?.value ?? "").length > 1;
 

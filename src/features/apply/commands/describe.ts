@@ -1,6 +1,7 @@
 // Writes the plan of `apply` or `diff` for the user: a line for each unit with its differences, a summary, and advice
 // on units that the directory no longer has. `planAsJson` is the same for scripts. plan.ts makes the plan.
 
+import { parseKnown } from "../../../api/client/known-unit.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { differenceOf } from "../../../cli/output/diff.ts";
 import { describeSecrets } from "../../../cli/units/local-unit.ts";
@@ -11,7 +12,7 @@ import { projectsAmong, servicesAmong } from "../../containers/options/compose.t
 import { isQuadlet } from "../../containers/options.ts";
 import type { Change, Plan } from "./plan.ts";
 import { needsVerification, replacesProcess } from "./stages.ts";
-import { abandonedData, inheritedBy, type MissedRename, parseKnown } from "./succession.ts";
+import { abandonedData, inheritedBy, type MissedRename } from "./succession.ts";
 
 type Call = (machine: NonNullable<UnitView["machine"]>) => string;
 

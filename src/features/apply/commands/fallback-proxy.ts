@@ -1,5 +1,6 @@
 // The proxy that init writes yields to the user's own, because scripts for release 0.9.0 deploy one after init.
 
+import { parseKnown } from "../../../api/client/known-unit.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
@@ -7,7 +8,7 @@ import { throwOnFailures } from "../../../cli/units/failures.ts";
 import { type Candidate, submissionOf } from "../../../cli/units/resolve.ts";
 import { waitForUnits } from "../../../cli/units/wait.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import { excludes, parseKnown } from "./succession.ts";
+import { excludes } from "./succession.ts";
 
 export const isFallback = (text = ""): boolean => text.includes("\nX-FallbackProxy=yes\n");
 

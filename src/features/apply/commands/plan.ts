@@ -2,6 +2,7 @@
 // remove. It changes nothing, so `diff` and --dry-run show the same plan. directory-units.ts reads the units,
 // describe.ts prints the plan, and execute.ts carries it out.
 
+import { parseKnown } from "../../../api/client/known-unit.ts";
 import type { DesiredState, UnitView } from "../../../api/contract/unit.ts";
 import { countReplicas, type ReplicaSet } from "../../../api/contract/unit-problems.ts";
 import { parseUnitArgument } from "../../../cli/arguments/unit-args.ts";
@@ -19,14 +20,7 @@ import type { CheckAnswer } from "../routes/hooks.ts";
 import type { SourceUnit } from "./directory-units.ts";
 import { isFallback, replacesFallback } from "./fallback-proxy.ts";
 import type { DirectorySettings, StatedUnits } from "./settings.ts";
-import {
-  catalogOf,
-  findMissedRenames,
-  inheritedBy,
-  type MissedRename,
-  parseKnown,
-  replacedBy,
-} from "./succession.ts";
+import { catalogOf, findMissedRenames, inheritedBy, type MissedRename, replacedBy } from "./succession.ts";
 
 /** The desired state that a directory gives to a unit. */
 interface WantedState {

@@ -2,24 +2,17 @@
 // called the successor. This file finds such pairs, and plans how to return to the old unit if its successor fails.
 // replacement.ts carries that out.
 
+import { parseKnown } from "../../../api/client/known-unit.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import type { UnitFailure } from "../../../cli/units/wait.ts";
 import { isRunning } from "../../../core/reconcile/plan.ts";
 import { type Catalog, closureOf, createCatalog } from "../../../core/schedule/catalog.ts";
 import { overlap } from "../../../core/unit/claim.ts";
 import { matchGlob } from "../../../core/unit/glob.ts";
-import { isPart, parseUnit, type Unit } from "../../../core/unit/unit.ts";
+import { isPart, type Unit } from "../../../core/unit/unit.ts";
 import { dataOf } from "../../containers/decisions/compose/changes.ts";
 import { claimedName } from "../state.ts";
 import type { Change, Plan } from "./plan.ts";
-
-export const parseKnown = ({ name, text = "", files = [] }: UnitView): Unit =>
-  parseUnit(
-    name,
-    text,
-    name,
-    files.map((file) => ({ ...file, text: file.text ?? "" })),
-  );
 
 export function catalogOf(units: readonly Unit[]): Catalog {
   const catalog = createCatalog();

@@ -1,6 +1,7 @@
 // The first half of `flotillactl apply`, which is all that a dry run does. It reads the directory and the cluster, has
 // the cluster validate the definitions, and returns the plan.
 
+import { parseKnown } from "../../../api/client/known-unit.ts";
 import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { newerRenderingNote, withEarlierScripts } from "../../../cli/units/earlier-rendering.ts";
@@ -16,7 +17,7 @@ import type { SourceUnit } from "./directory-units.ts";
 import { requestCheck } from "./dry-run.ts";
 import { isOwned, type Plan, planApply, toCheck } from "./plan.ts";
 import { type ReadOptions, readSources, type Sources } from "./sources.ts";
-import { inherits, parseKnown } from "./succession.ts";
+import { inherits } from "./succession.ts";
 
 export interface Survey {
   readonly plan: Plan;

@@ -4,6 +4,7 @@
 // `pinImages`.
 
 import { readFormat } from "../../../api/client/format.ts";
+import { parseKnown } from "../../../api/client/known-unit.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { callMachine } from "../../../cli/machines/names.ts";
 import { logProgress, showProgress, tell } from "../../../cli/output/terminal.ts";
@@ -176,7 +177,7 @@ function runsOtherTag(earlier: UnitView | undefined, reference: string): boolean
   return (
     earlier?.desired === "launched" &&
     mentionsPin(earlier.text ?? "") &&
-    withoutTag(parseStored(earlier).flotilla.image?.reference) === withoutTag(reference)
+    withoutTag(parseKnown(earlier).flotilla.image?.reference) === withoutTag(reference)
   );
 }
 
@@ -194,12 +195,7 @@ function isKept(
   if (isPulling || isLocalImage(reference)) return false;
   const policy = pullPolicies[parseUnitName(unit.name).template ?? unit.name] ?? defaultPolicy;
   const isFixed = reference.includes("@sha256:") || policy === "missing";
-  return isFixed && targetOf(parseStored(earlier)) === targetOf(unit);
-}
-
-function parseStored({ name, text = "", files = [] }: UnitView): Unit {
-  const attachments = files.map((file) => ({ ...file, text: file.text ?? "" }));
-  return parseUnit(name, text, name, attachments);
+  return isFixed && targetOf(parseKnown(earlier)) === targetOf(unit);
 }
 
 function once<T>(results: Map<string, Promise<T>>, key: string, work: () => Promise<T>): Promise<T> {
@@ -281,7 +277,7 @@ function pinAmong(units: readonly UnitView[], reference: string): PinnedImage | 
   for (const unit of units) {
     const { text = "" } = unit;
     if (!text.includes(reference) || !mentionsPin(text)) continue;
-    const { image } = parseStored(unit).flotilla;
+    const { image } = parseKnown(unit).flotilla;
     if (image?.reference === reference) return image;
   }
   return undefined;

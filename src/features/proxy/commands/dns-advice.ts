@@ -2,10 +2,11 @@
 
 import { isIP, isIPv6 } from "node:net";
 import type { Client } from "../../../api/client/client.ts";
+import { parseKnown } from "../../../api/client/known-unit.ts";
 import type { MachineView } from "../../../api/contract/machine.ts";
 import { loadRoles } from "../../../core/feature.ts";
 import { unmatchedMetadata } from "../../../core/schedule/fleet-rules.ts";
-import { parseUnit, type Unit } from "../../../core/unit/unit.ts";
+import type { Unit } from "../../../core/unit/unit.ts";
 import { describeError } from "../../../util/error.ts";
 import { isPublicAddress } from "../../../util/networks.ts";
 import { sitesServedBy, updaterOf } from "../decisions/sites.ts";
@@ -28,14 +29,7 @@ async function askForUnits(client: Client): Promise<Unit[]> {
 
   await loadRoles("options");
   const withText = await client.units({ text: true });
-  return withText.units
-    .filter(({ desired }) => desired === "launched")
-    .map(({ name, text = "", files = [] }) => {
-      const dropIns = files.flatMap((file) =>
-        file.kind === "drop-in" ? { ...file, text: file.text ?? "", mode: 0o644, isSecret: false } : [],
-      );
-      return parseUnit(name, text, name, dropIns);
-    });
+  return withText.units.filter(({ desired }) => desired === "launched").map(parseKnown);
 }
 
 /** The records in the words of a zone file, as far as the address is known. */
