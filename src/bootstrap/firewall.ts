@@ -103,7 +103,7 @@ export function commandsToAllow(firewall: Firewall, traffic: readonly Traffic[])
 }
 
 /** The commands that admit all traffic on an interface. A final `+` in its name stands for any ending. */
-export function commandsToTrustOne({ kind, nftChains }: Firewall, name: string): string[] {
+export function commandsToTrust({ kind, nftChains }: Firewall, name: string): string[] {
   if (kind === "ufw") return [`ufw prepend allow in on ${name}`];
   if (kind === "iptables") return [`iptables -I INPUT -i ${name} -j ACCEPT`];
   const rule = `firewall-cmd --zone=trusted --add-interface=${name}`;

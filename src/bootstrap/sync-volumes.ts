@@ -6,7 +6,7 @@ import { formatSize } from "../core/unit/values.ts";
 import { DEFAULT_VOLUME_BYTES } from "../features/datasets/options/data.ts";
 import { FIRST_PORT, VOLUMES_MAX } from "../features/sync-volumes/decisions/ports.ts";
 import { copiesDirectory, engineFile, parseSurvey } from "../features/sync-volumes/scripts.ts";
-import { commandsToTrustOne, type Firewall, howToRun } from "./firewall.ts";
+import { commandsToTrust, type Firewall, howToRun } from "./firewall.ts";
 import { configuration } from "./member-files.ts";
 import {
   type Blocked,
@@ -99,7 +99,7 @@ function judgeTunnels(firewall: Firewall): MachineProblem[] {
     {
       message: `${firewall.kind} has no rule for the WireGuard interfaces of DataStandby=sync`,
       hint: howToRun(firewall),
-      commands: commandsToTrustOne(firewall, `${INTERFACE_PREFIX}+`),
+      commands: commandsToTrust(firewall, `${INTERFACE_PREFIX}+`),
     },
   ];
 }

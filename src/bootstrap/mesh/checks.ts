@@ -4,7 +4,7 @@
 import { runScript } from "../../core/machine/script.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { shellScript } from "../../util/shell-script.ts";
-import { commandsToTrustOne, type Firewall, howToRun } from "../firewall.ts";
+import { commandsToTrust, type Firewall, howToRun } from "../firewall.ts";
 import { type Blocked, IN_USE, judgeBlocked, listenOn, orWarn } from "../network.ts";
 import { forEachMachine, type Run } from "../run.ts";
 import { runStep } from "../run-steps.ts";
@@ -70,7 +70,7 @@ export function adviseOnInterface({ report }: Run, { machine, firewall, mesh }: 
     report.warn(machine.name, {
       message: `${firewall.kind} has no rule for the mesh's interface ${MESH_INTERFACE}`,
       hint: `to admit the cluster's traffic, ${howToRun(firewall)}`,
-      commands: commandsToTrustOne(firewall, MESH_INTERFACE),
+      commands: commandsToTrust(firewall, MESH_INTERFACE),
     });
   }
 }

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { commandsToAllow, commandsToTrustOne, parseFirewall } from "../../../src/bootstrap/firewall.ts";
+import { commandsToAllow, commandsToTrust, parseFirewall } from "../../../src/bootstrap/firewall.ts";
 import { TUNNEL_PREFIX } from "../../../src/features/sync-volumes/decisions/ports.ts";
 import { engineFile } from "../../../src/features/sync-volumes/scripts.ts";
 import { shellScript } from "../../../src/util/shell-script.ts";
@@ -65,10 +65,7 @@ test("the commands of bootstrap admit the tunnel to a firewall like that of Orac
     firstPort: 17800,
     port: 17999,
   };
-  for (const command of [
-    ...commandsToTrustOne(firewall(), "flsync+"),
-    ...commandsToAllow(firewall(), [outer]),
-  ])
+  for (const command of [...commandsToTrust(firewall(), "flsync+"), ...commandsToAllow(firewall(), [outer])])
     on(1, command);
   assert.equal([peer, "192.0.2.2"].map(passes), [true, true]);
   assert.ok(firewall().hasTunnelRule);
