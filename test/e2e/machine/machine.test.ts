@@ -4,7 +4,7 @@ import { copyFileSync, existsSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { connectMachine, type MachineLink, type MachineOptions } from "../../../src/core/machine/link.ts";
+import { connectMachine, type MachineLink } from "../../../src/core/machine/link.ts";
 import { checkMachine } from "../../../src/core/machine/probes/check.ts";
 import { probeMachine } from "../../../src/core/machine/probes/probe.ts";
 import type { Identity, Target } from "../../../src/core/machine/ssh/ssh.ts";
@@ -32,7 +32,7 @@ const target = (user = "root"): Target => ({
   user,
   hostKey: machine.hostKey,
 });
-const connect = (changes: Partial<MachineOptions> = {}) =>
+const connect = (changes: Partial<Parameters<typeof connectMachine>[0]> = {}) =>
   connectMachine({
     ...{
       target: target(),
