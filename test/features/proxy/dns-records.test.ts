@@ -141,6 +141,16 @@ const lanRoute = "10.0.0.0/24 dev eth0";
 const defaultRoute = `default via 10.0.0.1 dev eth0\n${lanRoute}`;
 const nameServer = "nameserver 10.0.0.1";
 
+test("a new name does not get the addresses of a mesh", async () => {
+  const { reload, dns, supply, configureNetwork } = await openUpdater();
+  configureNetwork(`${defaultRoute}\n10.77.0.0/16 dev flmesh scope link`, nameServer);
+  assert.match(await reload(a, b), /cannot reach the mesh.*parameter addresses/);
+  assert.equal(await dns.addressesOf(www), []);
+
+  supply(`${a}=192.0.2.1`, `${b}=192.0.2.2`);
+  assert.equal(await reload(a, b), ["192.0.2.1", "192.0.2.2"]);
+});
+
 async function openScriptUpdater(hosts = [www]) {
   const updater = await openUpdater({ hosts, server: "", script: "provider" });
   const log = `${updater.files}/provider.log`;
@@ -165,7 +175,12 @@ test("a script gets no private addresses while the records are public or unknown
 
 test("a name that exists only on a LAN is published without a lookup", async () => {
   const local = ["wiki.internal", "wiki.LAN", "wiki.home.arpa"];
-  const { reload, calls } = await openScriptUpdater([...local, "wiki.lan.example.org", "wiki.milan"]);
+  const { reload, calls, configureNetwork } = await openScriptUpdater([
+    ...local,
+    "wiki.lan.example.org",
+    "wiki.milan",
+  ]);
+  configureNetwork(`${defaultRoute}\n10.77.0.0/16 dev flmesh scope link`, nameServer);
 
   assert.is((await reload(a)).match(/cannot look up/g).length, 2);
   assert.equal(

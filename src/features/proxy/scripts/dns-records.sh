@@ -85,6 +85,11 @@ is_isolated() {
   [ -z "$servers" ] || ! grep -q ^default <<<"$routes"
 }
 
+# Whether the cluster's addresses belong to a mesh, which only its machines can reach.
+has_mesh() {
+  [[ $(ip route show table all) = *' dev flmesh '* ]]
+}
+
 # Prints the public addresses that a host has now. Fails if it may have some, but they are unknown.
 public_records() {
   local host=$1 present
@@ -104,7 +109,7 @@ public_records() {
 }
 
 # visitor_addresses HOST PROXY...: prints the addresses at which the host's visitors reach these proxies. Without ADDRESSES, the
-# present records show whether the site is on a LAN or on the internet.
+# present records show whether the site is on a LAN or on the internet. A mesh is no LAN, except for a name that says so.
 visitor_addresses() {
   local host=$1 proxy own present public='' found
   shift
@@ -123,7 +128,7 @@ visitor_addresses() {
   fi
 
   present=$(public_records "$host") || return
-  if [ -z "$present" ]; then
+  if [ -z "$present" ] && { is_lan_name "$host" || ! has_mesh; }; then
     echo "$own"
     return 0
   fi
@@ -135,6 +140,11 @@ visitor_addresses() {
     [ -n "$found" ] || echo "the proxy on ${proxy%:*} is not published, because its public address is unknown" >&2
     public+=${found:+$found$'\n'}
   done
+
+  if [[ -z $public && -z $present ]]; then
+    echo "the visitors of $host cannot reach the mesh, and no public IPv4 address is known; list the addresses to publish in the parameter addresses" >&2
+    return 1
+  fi
 
   if [[ -z $public || ($present = *.* && $public != *.*) ]]; then
     echo "$host has public records, but the proxies' addresses are private; list the addresses to publish in the parameter addresses" >&2
