@@ -18,7 +18,6 @@ import { headline, say, show, until } from "./telling.ts";
 // MariaDB and its uploads on a synchronous volume, through two power cuts, a partition, a move and a restore.
 
 const SERVICE = "shop.service";
-const TTL_MS = standardLease.ttlMs;
 
 const readOrders = (machine: Machine): Promise<string> =>
   machine.exec("bash", `/run/flotilla-files/${SERVICE}/shop.sh`, "list");
@@ -108,11 +107,12 @@ async function playOn(site: SyncCluster): Promise<Outcome> {
 }
 
 export async function play(): Promise<Outcome> {
+  const { ttlMs, graceMs } = standardLease;
   headline(
-    `m1 to m3 have their own kernels, which are slow; the lease lasts ${TTL_MS / 1000} s; m4 is the member`,
+    `m1 to m3 have their own kernels, which are slow; the lease lasts ${ttlMs / 1000} s; m4 is the member`,
   );
   const name = process.env["FLOTILLA_RIG"] ?? "story";
-  const site = await openSyncCluster({ name, packages: [...mariadbPackages, "rclone"], ttlMs: TTL_MS, say });
+  const site = await openSyncCluster({ name, packages: [...mariadbPackages, "rclone"], ttlMs, graceMs, say });
   try {
     return await playOn(site);
   } catch (error) {
