@@ -19,6 +19,7 @@ import { memoryFaults } from "./leaks/cluster.ts";
 import { leakRemedies } from "./leaks/remedies.ts";
 import { mesh } from "./mesh.ts";
 import { pause } from "./pause.ts";
+import { poolCost } from "./pool-cost.ts";
 import { postgresql, postgresqlAlone, postgresqlSwitchover } from "./postgresql.ts";
 import { pressure, pressures } from "./pressure.ts";
 import { ready } from "./ready.ts";
@@ -31,15 +32,17 @@ import { start1000 } from "./start-many.ts";
 import { syncVolume } from "./sync-volume.ts";
 import { takeover, takeovers } from "./takeover.ts";
 
-const inTurn = (first: Bench, second: Bench): Bench => ({
-  ...first,
-  measure: (bed) => first.measure(bed).then(() => second.measure(bed)),
+const inTurn = (...sequence: [Bench, ...Bench[]]): Bench => ({
+  ...sequence[0],
+  measure: async (bed) => {
+    for (const bench of sequence) await bench.measure(bed);
+  },
 });
 
 /** In the order in which they run. */
 const benches: Readonly<Record<string, Bench>> = {
   copies,
-  dataset: inTurn(inTurn(dataset(1, 10), replication), syncVolume),
+  dataset: inTurn(dataset(1, 10), poolCost, replication, syncVolume),
   pause,
   compose,
   postgresql,
@@ -62,6 +65,7 @@ const parts: Readonly<Record<string, Bench>> = {
   ...drbdMemory,
   "dataset-1": dataset(1),
   "dataset-sizes": dataset(1, 10),
+  "pool-cost": poolCost,
   "dataset-replication": replication,
   "dataset-move": distantMove,
   "dataset-sync": syncVolume,

@@ -1,15 +1,17 @@
+// What the pool costs a database: its commit rate there, and on the disk that holds the pool's file.
+
 import "../../features.ts";
 import { readFileSync } from "node:fs";
 import { poolDirectory } from "../../../src/features/datasets/options/data.ts";
-import { poolPackages } from "../../e2e/fixtures/pool.ts";
-import type { Machine } from "../rig/rig.ts";
-import type { Bed } from "./bench.ts";
+import { bootstrapWithPool, poolPackages } from "../../e2e/fixtures/pool.ts";
+import { type Machine, openRig } from "../rig/rig.ts";
+import type { Bed, Bench } from "./bench.ts";
 
 export const poolCostPackages = [...poolPackages, "postgresql", "sqlite3"];
 
 const script = readFileSync(new URL("./pool-cost.sh", import.meta.url), "utf8");
 
-/** Runs the same databases in the pool and on the disk that holds the pool's file, in pairs, because a disk's speed varies. */
+/** Measures in pairs, because a disk's speed varies. */
 export async function measurePoolCost(machine: Machine, { runs, report }: Bed): Promise<void> {
   const ratesIn = async (parent: string) =>
     (await machine.exec("bash", "-c", script, "pool-cost", `${parent}/cost`)).trim().split("\n").map(Number);
@@ -35,3 +37,14 @@ export async function measurePoolCost(machine: Machine, { runs, report }: Bed): 
     );
   }
 }
+
+export const poolCost: Bench = {
+  runs: 5,
+  needsMachines: true,
+  measure: async (bed) => {
+    const rig = await openRig({ name: "bench-pool", machines: 1, packages: poolCostPackages, say: bed.say });
+    await bootstrapWithPool(rig, "8G");
+    await measurePoolCost(rig.machines[0]!, bed);
+    await rig.down();
+  },
+};
